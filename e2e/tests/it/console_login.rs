@@ -13,6 +13,7 @@ use crate::terminal::{PATIENCE, Terminal};
 
 const MANUAL: &str = "docs/operations/console.md";
 const SESSION: &str = "/muster/v1/session";
+const CODES: &str = "/muster/v1/logincodes";
 const JOBS: &str = "/muster/v1/jobs";
 const CONFIG_MAPS: &str = "/api/v1/namespaces/cv/configmaps";
 /// The time within which a revocation reaches every replica.
@@ -104,6 +105,7 @@ async fn a_cookie_works_on_every_replica_and_ends_with_its_credential() {
         Browser::new(&shell, "others").redeem(replica, code).await.assert(401, "wrong, used or expired");
     }
     shell.wait_for("admin", "muster audit --user ada", "logincodes").await;
+    a_logout_ends_all_copies_of_a_cookie(&shell, &replicas).await;
 
     assert!(federation.signal(&federation.leader().await, Signal::SIGKILL));
     for replica in &replicas {
@@ -115,6 +117,18 @@ async fn a_cookie_works_on_every_replica_and_ends_with_its_credential() {
     let revoked = Instant::now();
     for replica in replicas.into_iter().chain([front]) {
         wait_for_refusal(&browser, replica, revoked).await;
+    }
+}
+
+async fn a_logout_ends_all_copies_of_a_cookie(shell: &Terminal, replicas: &[&str]) {
+    let browser = Browser::new(shell, "leaving");
+    browser.log_in(&shell.ok("ada", "muster console --code", "as ada").await).await;
+    browser.post(replicas[0], CODES, &json!({})).await.assert(403, "a console session gets no");
+    shell.ok("ada", "cp leaving copied", "").await;
+    browser.send(replicas[0], SESSION, "-X DELETE").await.assert(200, "Max-Age=0");
+    let logged_out = Instant::now();
+    for replica in replicas {
+        wait_for_refusal(&Browser::new(shell, "copied"), replica, logged_out).await;
     }
 }
 
@@ -178,6 +192,7 @@ async fn only_the_own_pages_act_as_ada(browser: &Browser<'_>, origin: &str) {
         browser.send(origin, CONFIG_MAPS, &format!("-H '{header}' -d '{notes}'")).await.assert(403, words);
     }
     browser.post(origin, CONFIG_MAPS, &notes).await.assert(201, "notes");
+    browser.post(origin, CODES, &json!({})).await.assert(403, "a console session gets no");
 }
 
 #[tokio::test(flavor = "multi_thread")]

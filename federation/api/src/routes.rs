@@ -173,13 +173,13 @@ routes! {
     /// Says which callers of a gateway have the right to their Services.
     REVIEW_CALLERS: POST "/muster/v1/gateways/{name}/callers", (), CallerReview => OK CallerVerdicts;
 
-    /// Creates a one-time code that opens the console with the caller's credential.
+    /// Creates a one-time code that opens the console with the caller's credential, which must not be a session.
     CREATE_LOGIN_CODE: POST "/muster/v1/logincodes", (), Empty => CREATED LoginCode;
     /// Exchanges a code for a session cookie. It needs no other credential.
     LOG_IN: POST "/muster/v1/session", (), LoginRequest => CREATED Session;
     /// Shows the user and the pages that the user may see.
     SESSION: GET "/muster/v1/session", (), () => OK Session;
-    /// Removes the session cookie.
+    /// Ends the session at every replica, and removes its cookie.
     LOG_OUT: DELETE "/muster/v1/session", (), () => OK Success;
 
     /// Creates a token for a new member.

@@ -3,6 +3,9 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+/// Marks the requests that `muster console` forwards for a browser. Like those with a cookie, they get no credentials.
+pub const BROWSER_HEADER: &str = "muster-browser";
+
 /// A code that opens one session, with the credential that asked for it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]

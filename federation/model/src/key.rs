@@ -119,6 +119,8 @@ pub mod kinds {
     pub const GATEWAY: &str = "gateways.muster.sh";
     /// A one-time code for the console, named by its hash; never served.
     pub const LOGIN_CODE: &str = "logincodes.muster.sh";
+    /// The console sessions that a user has ended, named by the user; never served.
+    pub const LOGOUTS: &str = "logouts.muster.sh";
     /// `v1 ResourceQuota`: a namespace's limits on pods and objects.
     pub const RESOURCE_QUOTA: &str = "resourcequotas";
     /// `v1 LimitRange`: a namespace's defaults and bounds for single containers, pods and claims.

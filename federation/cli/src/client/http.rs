@@ -120,6 +120,19 @@ impl Api {
         self.execute(request).await.map(Into::into)
     }
 
+    /// Like [`Api::send`], for a request that a browser has made. The hub gives it no credentials.
+    pub async fn send_for_browser(
+        &self,
+        method: Method,
+        path: &str,
+        accept: &str,
+        body: Option<(&str, Bytes)>,
+    ) -> Result<http::Response<Body>, Failure> {
+        let mut request = self.build(method, path, accept, body)?;
+        set(&mut request, HeaderName::from_static(muster_api::sessions::BROWSER_HEADER), "true")?;
+        self.execute(request).await.map(Into::into)
+    }
+
     /// Whether a stream that was opened at this time may have ended because the plugin's credential expired. The hub
     /// ends such a stream as if it were complete. If so, the next request has a new credential.
     pub async fn has_expired_since(&self, opened: Instant) -> Result<bool, Failure> {

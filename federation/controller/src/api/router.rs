@@ -237,7 +237,7 @@ async fn read_anonymous(api: &Api, body: Body) -> Result<Bytes, Status> {
 
 async fn log_in_or_out(api: &Api, parts: &Parts, verb: &SessionVerb, body: &Bytes) -> Answered {
     let answer = sessions::answer_anybody(api, parts, verb, body);
-    let late = |_| Status::timeout("the login did not complete in time; try again");
+    let late = |_| Status::timeout("the login or logout did not complete in time; try again");
     tokio::time::timeout(api.limits.request_timeout, answer).await.map_err(late)?
 }
 

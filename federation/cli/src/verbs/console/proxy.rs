@@ -100,7 +100,8 @@ impl Proxy {
 
     async fn ask(&self, method: Method, path: &str, accept: &str, body: Option<(&str, Bytes)>) -> Answered {
         let late = "the hub did not answer in time; if this was a change, check it before you try again";
-        let sent = tokio::time::timeout(ANSWER_TIMEOUT, self.api.send(method, path, accept, body)).await;
+        let sent =
+            tokio::time::timeout(ANSWER_TIMEOUT, self.api.send_for_browser(method, path, accept, body)).await;
         let sent = sent.map_err(|_| Refusal(StatusCode::GATEWAY_TIMEOUT, late.to_owned()))?;
         let answer = sent.map_err(|failure| {
             let code = if failure.is_unreachable() {

@@ -6,6 +6,7 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use http::header::AUTHORIZATION;
 use http::request::Parts;
+use muster_api::sessions::BROWSER_HEADER;
 use muster_core::State;
 use muster_kubeapi::access::{
     AUDIENCES, BoundObject, Credential, CredentialForm, Identity, OidcProvider, disabled_key,
@@ -14,6 +15,7 @@ use muster_kubeapi::kinds::render;
 use muster_kubeapi::status::{Reason, Status};
 use muster_model::{Decision, Key, TimeMs, kinds, mutant};
 
+use super::logouts::Logouts;
 use super::session::{self, Proof, Session};
 use crate::api::http::call::header;
 use crate::api::http::state::Api;
@@ -67,13 +69,20 @@ pub async fn authenticate(api: &Api, state: &State, parts: &Parts) -> Result<Log
     }
 }
 
+/// Whether an authenticated request comes from a console session, at a replica or through `muster console`.
+pub fn is_from_console(api: &Api, parts: &Parts) -> bool {
+    let has_own_credential = peer(parts).is_some() || header(&parts.headers, &AUTHORIZATION).is_some();
+    let has_cookie = session::cookie(api, parts).is_some();
+    (has_cookie && !has_own_credential) || parts.headers.contains_key(BROWSER_HEADER)
+}
+
 /// Describes the credential of a request that has been authenticated.
 pub fn session_of(api: &Api, state: &State, parts: &Parts) -> Option<Session> {
     if let Some(Peer::User(certificate)) = peer(parts) {
         let Identity { name: user, groups } = certificate.identity.clone();
         let authority = api.certificates.set().pins().into_iter().next()?;
         let proof = Proof::Certificate { user, groups, record: certificate.record.clone(), authority };
-        return Some(Session { proof, ends_ms: Some(certificate.not_after.0) });
+        return Some(Session { proof, opened_ms: 0, ends_ms: Some(certificate.not_after.0) });
     }
     let Some(value) = header(&parts.headers, &AUTHORIZATION) else {
         return Session::open(api, &session::cookie_place(api), session::cookie(api, parts)?);
@@ -81,11 +90,11 @@ pub fn session_of(api: &Api, state: &State, parts: &Parts) -> Option<Session> {
     let token = bearer(value)?;
     if let Some(parsed) = IdToken::parse(token) {
         let ends_ms = parsed.claims["exp"].as_u64().map(|seconds| seconds.saturating_mul(1000));
-        return Some(Session { proof: Proof::IdToken(token.to_owned()), ends_ms });
+        return Some(Session { proof: Proof::IdToken(token.to_owned()), opened_ms: 0, ends_ms });
     }
     let id = token_id(token);
     let ends_ms = record(state, &id, CredentialForm::Token)?.expires_ms;
-    Some(Session { proof: Proof::Token(id), ends_ms })
+    Some(Session { proof: Proof::Token(id), opened_ms: 0, ends_ms })
 }
 
 /// Authenticates the credential that a session names.
@@ -155,7 +164,20 @@ async fn by_cookie(api: &Api, state: &State, parts: &Parts) -> Result<Login, Log
     let cookie = session::cookie(api, parts).ok_or_else(|| LoginError::Final(Status::unauthorized()))?;
     session::check_browser(api, parts).map_err(LoginError::Final)?;
     let opened = Session::open(api, &session::cookie_place(api), cookie);
-    by_session(api, state, &opened.ok_or_else(|| session_ended("its cookie cannot be read"))?).await
+    let session = opened.ok_or_else(|| session_ended("its cookie cannot be read"))?;
+    let mut login = by_session(api, state, &session).await?;
+    let user = &login.identity.name;
+    if Logouts::of(state, user).has_ended(&session) && !mutant!(cookie_works_after_logout) {
+        return Err(session_ended("its user logged out"));
+    }
+    // A write that is under way must not be applied after the logout.
+    let key = Logouts::key(user);
+    if state.get(&key).is_some() {
+        login.decision.present.push(key);
+    } else {
+        login.decision.absent.push(key);
+    }
+    Ok(login)
 }
 
 fn session_ended(reason: &str) -> LoginError {
@@ -212,7 +234,7 @@ fn ended(identity: &Identity, reason: &str) -> LoginError {
 }
 
 /// The token of `Bearer TOKEN` (RFC 6750; the scheme's case does not matter).
-fn bearer(value: &str) -> Option<&str> {
+pub fn bearer(value: &str) -> Option<&str> {
     let (scheme, token) = value.split_once(' ')?;
     let token = token.trim();
     (scheme.eq_ignore_ascii_case("bearer") && !token.is_empty()).then_some(token)

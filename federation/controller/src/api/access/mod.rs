@@ -10,6 +10,7 @@ pub mod authz;
 pub mod escalation;
 pub mod impersonation;
 pub mod last_admin;
+pub mod logouts;
 pub mod permit;
 pub mod pod_security;
 pub mod reviews;

@@ -1,6 +1,7 @@
 //! A browser's session: a sealed cookie that names the credential which opened it.
 //!
 //! No session is stored. Each request checks the named credential as if the browser had sent it, so both end together.
+//! Only the sessions that were logged out are listed, in `logouts`.
 
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
@@ -21,6 +22,9 @@ pub const LIFETIME: DurationMs = DurationMs::from_secs(12 * 3600);
 #[serde(rename_all = "camelCase")]
 pub struct Session {
     pub proof: Proof,
+    /// The time of the login. It is 0 before the login, and in the cookies of version 0.1.0.
+    #[serde(default)]
+    pub opened_ms: u64,
     /// The credential's expiry, or an earlier time.
     pub ends_ms: Option<u64>,
 }

@@ -5,6 +5,7 @@ use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD};
 use futures::future::join_all;
 use http::Request;
 use http::request::Builder;
+use muster_api::sessions::BROWSER_HEADER;
 use muster_kubeapi::access::{Identity, MASTERS};
 use muster_kubeapi::kinds::render;
 use muster_model::{Key, Kind, TimeMs, kinds, level};
@@ -42,6 +43,13 @@ fn browser() -> Builder {
 
 fn with(cookie: &str) -> Builder {
     browser().header("cookie", cookie)
+}
+
+fn copy_of(head: &Builder) -> Builder {
+    let mut copy = Request::builder();
+    copy.headers_mut().unwrap().clone_from(head.headers_ref().unwrap());
+    copy.extensions_mut().unwrap().clone_from(head.extensions_ref().unwrap());
+    copy
 }
 
 async fn send(world: &World, head: Builder, method: &str, path: &str, body: &str) -> Answer {
@@ -173,8 +181,8 @@ async fn a_cookie_is_sealed_and_hidden_from_scripts() {
 async fn a_revocation_ends_a_session_and_its_streams() {
     let world = hub().await;
     for (id, user) in [certificate(&world).await, token(&world).await] {
-        let cookie = log_in(&world, user).await;
-        let unused = new_code(&world, with(&cookie)).await;
+        let cookie = log_in(&world, copy_of(&user)).await;
+        let unused = new_code(&world, user).await;
         let watch = with(&cookie).uri(format!("{JOBS}?watch=true")).body(axum::body::Body::empty());
         let stream = world.router.clone().oneshot(watch.unwrap()).await.unwrap();
         assert_eq!(stream.status(), 200);
@@ -203,12 +211,56 @@ async fn a_session_ends_with_its_time_its_authority_or_its_user() {
 #[tokio::test]
 async fn a_session_cannot_prolong_itself() {
     let world = hub().await;
-    let first = log_in(&world, dana()).await;
-    let end_of = async |cookie: &str| send(&world, with(cookie), "GET", SESSION, "").await.text("/expiresAt");
-    assert!(end_of(&first).await <= now().plus(LIFETIME).to_string());
-    let soon = TimeMs(now().0 + 600_000);
-    let second = log_in(&world, with(&resealed(&world, &first, "/endsMs", json!(soon.0)))).await;
-    assert_eq!(end_of(&second).await, soon.to_string());
+    let cookie = log_in(&world, dana()).await;
+    let shown = send(&world, with(&cookie), "GET", SESSION, "").await;
+    assert!(shown.text("/expiresAt") <= now().plus(LIFETIME).to_string());
+
+    let key = rcgen::KeyPair::generate().unwrap();
+    let request = rcgen::CertificateParams::default().serialize_request(&key).unwrap();
+    let renewal = json!({"request": BASE64_STANDARD.encode(request.der())}).to_string();
+    let of_admin = log_in(&world, by("admin", &[MASTERS])).await;
+    for (head, path, body) in [
+        (with(&cookie), CODES, "{}"),
+        (with(&of_admin), "/muster/v1/kubeconfig", renewal.as_str()),
+        (with(&of_admin), CREDENTIALS, r#"{"user": "dana"}"#),
+        (dana().header(BROWSER_HEADER, "true"), CODES, "{}"),
+    ] {
+        assert_refused(&send(&world, head, "POST", path, body).await, 403, "a console session gets no");
+    }
+}
+
+#[tokio::test]
+async fn a_logout_ends_its_session_and_no_other() {
+    let world = hub().await;
+    let (_, user) = token(&world).await;
+    let first = log_in(&world, user).await;
+    let with_times = |opened_ms: u64| resealed(&world, &first, "/openedMs", json!(opened_ms));
+    let (of_release, other) = (with_times(0), with_times(1));
+    let watch = with(&first).uri(format!("{JOBS}?watch=true")).body(axum::body::Body::empty());
+    let stream = world.router.clone().oneshot(watch.unwrap()).await.unwrap();
+    assert_eq!(stream.status(), 200);
+
+    let logouts =
+        [&first, &of_release, &first].map(|cookie| send(&world, with(cookie), "DELETE", SESSION, ""));
+    for answer in join_all(logouts).await {
+        assert_eq!(answer.code, 200, "{answer:?}");
+    }
+    for copy in [&first, &of_release] {
+        assert_refused(&list_jobs(&world, copy).await, 401, "its user logged out");
+    }
+    let rest = axum::body::to_bytes(stream.into_body(), usize::MAX);
+    tokio::time::timeout(PATIENCE, rest).await.expect("the stream ends").unwrap();
+    assert_eq!(send(&world, with(&other), "POST", JOBS, &job("train")).await.code, 201);
+}
+
+#[tokio::test]
+async fn the_logout_of_a_disabled_user_lasts() {
+    let world = hub().await;
+    let cookie = log_in(&world, dana()).await;
+    world.ask("POST", "/muster/v1/users/disable", r#"{"user": "dana"}"#).await;
+    assert_eq!(send(&world, with(&cookie), "DELETE", SESSION, "").await.code, 200);
+    world.ask("POST", "/muster/v1/users/enable", r#"{"user": "dana"}"#).await;
+    assert_refused(&list_jobs(&world, &cookie).await, 401, "its user logged out");
 }
 
 #[tokio::test]
@@ -250,7 +302,9 @@ async fn codes_wait_for_the_upgrade_of_every_replica() {
 #[cfg(debug_assertions)]
 #[test]
 fn mutants_of_the_login_are_caught() {
-    let caught_by: [(&str, fn()); 3] = [
+    let caught_by: [(&str, fn()); 5] = [
+        ("cookie_works_after_logout", a_logout_ends_its_session_and_no_other),
+        ("session_makes_credentials", a_session_cannot_prolong_itself),
         ("login_code_works_twice", a_code_works_once),
         ("session_outlives_its_credential", a_revocation_ends_a_session_and_its_streams),
         ("any_origin_uses_a_session", another_origin_cannot_use_a_session),

@@ -1,13 +1,14 @@
 //! Makes tokens and certificates, and stores their records.
 
-use muster_kubeapi::access::{Credential, CredentialForm, Identity};
+use muster_kubeapi::access::{Action, Credential, CredentialForm, Identity};
 use muster_kubeapi::status::{Reason, Status};
 use muster_model::{
     Command, CredentialSpec, DocumentHash, DurationMs, Kind, Put, PutMode, Spec, Status as Stored, TimeMs,
-    kinds, level,
+    kinds, level, mutant,
 };
 
-use crate::api::access::authn::record_key;
+use crate::api::access::authn::{is_from_console, record_key};
+use crate::api::access::authz;
 use crate::api::http::call::{Call, check_level};
 use crate::clock::now;
 use crate::hub::put;
@@ -34,6 +35,7 @@ pub fn expiry(seconds: Option<u64>) -> TimeMs {
 }
 
 pub async fn token(call: &Call, credential: &Credential) -> Result<NewCredential, Status> {
+    refuse_console(call, kinds::CREDENTIAL)?;
     let text = secret();
     Ok(NewCredential { id: store(call, token_hash(&text), credential).await?, text })
 }
@@ -58,8 +60,22 @@ pub async fn certificate(
 }
 
 pub fn sign(call: &Call, request: &[u8], user: &UserCertificate) -> Result<String, Status> {
+    refuse_console(call, kinds::CREDENTIAL)?;
     let signed = call.api.certificates.authority().sign_user(request, user, now());
     signed.map_err(|error| Status::bad_request(format!("request: {error}")))
+}
+
+/// Keeps a console session from making a credential of this kind, which would outlive its logout.
+///
+/// # Errors
+/// 403, which is audited.
+pub fn refuse_console(call: &Call, kind: &str) -> Result<(), Status> {
+    if !is_from_console(&call.api, &call.parts) || mutant!(session_makes_credentials) {
+        return Ok(());
+    }
+    let reason =
+        "a console session gets no login codes, tokens or certificates; use `muster` with a kubeconfig";
+    Err(authz::deny(call, &Action::new("create", kind), reason))
 }
 
 async fn store(call: &Call, hash: DocumentHash, credential: &Credential) -> Result<String, Status> {

@@ -3,6 +3,7 @@
 //! ```text
 //!  CLI      POST /muster/v1/logincodes      stores the sealed session under the hash of a new code
 //!  browser  POST /muster/v1/session {code}  deletes that object, and gets the session as a cookie
+//!  browser  DELETE /muster/v1/session       adds the session to its user's logouts
 //! ```
 //!
 //! Only one deletion of an object succeeds, so a code works once, on any replica.
@@ -24,10 +25,11 @@ use muster_model::kinds::{CLUSTER, CLUSTER_QUEUE, JOB, LOGIN_CODE, NAMESPACE};
 use muster_model::{Answer, Command, Key, Kind, Object, Principal, PutMode, TimeMs, level, mutant};
 use serde::{Deserialize, Serialize};
 
+use super::issue;
 use crate::api::access::authn::{self, LoginError};
-use crate::api::access::authz;
 use crate::api::access::permit::Need;
 use crate::api::access::session::{self, Session};
+use crate::api::access::{authz, logouts};
 use crate::api::http::call::{Call, check_level, parsed};
 use crate::api::http::refusal;
 use crate::api::http::respond::{self, Answered};
@@ -51,7 +53,7 @@ pub enum SessionVerb {
     CreateCode,
     /// Exchange a code for a cookie.
     LogIn,
-    /// Remove the cookie.
+    /// End the session, and remove the cookie.
     LogOut,
     /// Show the user.
     Show,
@@ -124,6 +126,7 @@ pub async fn answer_anybody(api: &Api, parts: &Parts, verb: &SessionVerb, body: 
         let (shown, cookie) = log_in(api, parsed::<LoginRequest>(body)?.code.trim()).await?;
         (respond::answer(&routes::LOG_IN, &shown)?, cookie)
     } else {
+        Box::pin(log_out(api, parts)).await?;
         (respond::answer(&routes::LOG_OUT, &Success::new())?, "; Max-Age=0".to_owned())
     };
     let cookie = format!("{}={value}; Path=/; Secure; HttpOnly; SameSite=Strict", session::cookie_name(api));
@@ -137,6 +140,7 @@ async fn create_code(call: &Call) -> Result<LoginCode, Status> {
         let reason = "an impersonated user gets no session; use that user's own kubeconfig";
         return Err(authz::deny(call, &Action::new("create", LOGIN_CODE), reason));
     }
+    issue::refuse_console(call, LOGIN_CODE)?;
     let state = call.newest().await?;
     check_level(level::GPU_USE, state.feature_level())?;
     let user = call.user.identity.name.clone();
@@ -144,7 +148,6 @@ async fn create_code(call: &Call) -> Result<LoginCode, Status> {
     let code = format!("{:032x}", random_id());
     let key = code_key(&code);
     let created = now();
-    // A session that asks for a code passes its own end on, so it cannot prolong itself.
     let own = authn::session_of(&call.api, &state, &call.parts).ok_or_else(Status::unauthorized)?;
     let session = own.until(created.plus(session::LIFETIME)).seal(&call.api, &state, &key)?;
     if session.len() > COOKIE_MAX_BYTES {
@@ -178,6 +181,7 @@ async fn log_in(api: &Api, code: &str) -> Result<(api::Session, String), Status>
         state.get(&key).filter(|code| is_current(code)).ok_or_else(|| wrong_code(api))?;
     let session = Session::open(api, &key, &StoredCode::of(stored).session).ok_or_else(|| wrong_code(api))?;
     let identity = authn::by_session(api, &state, &session).await.map_err(LoginError::status)?.identity;
+    let session = Session { opened_ms: now().0, ..session };
     let cookie = session.seal(api, &state, &session::cookie_place(api))?;
     if !mutant!(login_code_works_twice) {
         let deleted = api.hub.propose(delete(stored, Principal::new(identity.name.as_str()))).await;
@@ -186,6 +190,25 @@ async fn log_in(api: &Api, code: &str) -> Result<(api::Session, String), Status>
         }
     }
     Ok((describe(api, &state, &identity, session.ends_ms), cookie))
+}
+
+/// Ends the session of the request's cookie, so that no copy of it works.
+async fn log_out(api: &Api, parts: &Parts) -> Result<(), Status> {
+    let cookie = session::cookie(api, parts);
+    let Some(session) = cookie.and_then(|cookie| Session::open(api, &session::cookie_place(api), cookie))
+    else {
+        return Ok(());
+    };
+    let _slot = api.gate.login()?;
+    let state = api.rights.confirm().await.map_err(|error| refusal::of_hub(&error))?;
+    let user = match authn::by_session(api, &state, &session).await {
+        Ok(login) => login.identity.name,
+        // A disabled user may be enabled again.
+        Err(LoginError::Ended { user, .. }) => user,
+        Err(LoginError::Final(status)) if status.reason != Reason::Unauthorized => return Err(status),
+        Err(LoginError::Final(_) | LoginError::Unknown) => return Ok(()),
+    };
+    logouts::end(api, &user, &session).await
 }
 
 fn code_key(code: &str) -> Key {
