@@ -49,6 +49,7 @@ pub use muster_chaos_inject::GuardCommand;
 pub use muster_kubeapi::access;
 pub use muster_kubeapi::kinds::{parse_duration, parse_time, quantity};
 pub use muster_kubeapi::manifests;
+pub use muster_kubeapi::pod_security::restrict;
 pub use muster_leader::CLOCK_LIMIT_MS;
 pub use muster_prices as prices;
 pub use muster_proto::log::decode_object;

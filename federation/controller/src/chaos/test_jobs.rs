@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use muster_core::State;
 use muster_kubeapi::kinds::{StoredKind, admit, downgrade};
+use muster_kubeapi::pod_security::restrict;
 use muster_leader::Reading;
 use muster_model::{
     Answer, Canary, Command, Delete, Key, Kind, Object, Precondition, Principal, Propagation, PutMode,
@@ -96,7 +97,9 @@ fn manifest(canary: &Canary) -> Value {
         "command": ["sleep", lifetime_s.to_string()],
     });
     let tolerations = ["nvidia.com/gpu", "amd.com/gpu"].map(|key| json!({"key": key, "operator": "Exists"}));
-    let pod = json!({"restartPolicy": "Never", "terminationGracePeriodSeconds": 0, "tolerations": tolerations, "containers": [container]});
+    let mut pod = json!({"restartPolicy": "Never", "terminationGracePeriodSeconds": 0, "tolerations": tolerations, "containers": [container]});
+    // A member's cluster may enforce this level even if the hub's namespace does not.
+    restrict(&mut pod);
     json!({
         "metadata": {"annotations": {"muster.sh/placement-spec": r#"{"partitionPolicy":"DuplicateOk"}"#}},
         // These limits remove a canary whose leader is gone.
@@ -169,5 +172,21 @@ async fn delete(hub: &Hub, key: Key) -> Result<(), String> {
             Err(format!("a job cannot be deleted: {rejection}"))
         }
         _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use muster_kubeapi::pod_security::{ENFORCE, Policy};
+
+    use super::*;
+
+    #[test]
+    fn the_canary_meets_the_level_restricted() {
+        let policy = Policy::of(&BTreeMap::from([(ENFORCE.to_owned(), "restricted".to_owned())]));
+        let canary = Canary::default();
+        assert_eq!(policy.enforce.refusal(&manifest(&canary)["spec"]["template"]), None);
     }
 }

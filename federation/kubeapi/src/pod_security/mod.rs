@@ -13,3 +13,4 @@ mod restricted;
 mod tests;
 
 pub use policy::{ENFORCE, LEVELS, Policy, Standard, is_label, label_errors};
+pub use restricted::restrict;

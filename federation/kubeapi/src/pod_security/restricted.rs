@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::baseline::{self, RESTRICTED_CAPABILITIES, SECCOMP_FIELDS};
 use super::pod::{Pod, Violation, items, named, setting, text, uses, violation};
@@ -18,6 +18,14 @@ const VOLUME_TYPES: [&str; 9] = [
     "projected",
     "secret",
 ];
+
+/// Makes the spec of a pod with one container pass the level `restricted`. It names a user, because most images would run as root.
+pub fn restrict(pod: &mut Value) {
+    pod["securityContext"] =
+        json!({"runAsNonRoot": true, "runAsUser": 1000, "seccompProfile": {"type": "RuntimeDefault"}});
+    pod["containers"][0]["securityContext"] =
+        json!({"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}});
+}
 
 /// Returns the violations in Kubernetes' order.
 pub(super) fn violations(pod: &Pod<'_>) -> Vec<Violation> {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use clap::{ArgGroup, Args, value_parser};
+use muster_controller::restrict;
 use muster_model::{JobFiles, ModelUse};
 use serde_json::{Value, json};
 
@@ -318,14 +319,6 @@ fn quantity(text: &str, units: &[&str]) -> Option<String> {
 /// Escapes `$(NAME)` and `$$`, which Kubernetes would expand.
 pub fn literal(text: &str) -> String {
     if text.contains("$(") || text.contains("$$") { text.replace('$', "$$") } else { text.to_owned() }
-}
-
-/// Makes a pod pass the Pod Security level `restricted`. It names a user, because most images would run as root.
-fn restrict(pod: &mut Value) {
-    pod["securityContext"] =
-        json!({"runAsNonRoot": true, "runAsUser": 1000, "seccompProfile": {"type": "RuntimeDefault"}});
-    pod["containers"][0]["securityContext"] =
-        json!({"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}});
 }
 
 #[cfg(test)]
