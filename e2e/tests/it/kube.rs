@@ -87,6 +87,13 @@ async fn pods_and_their_companions_reach_real_clusters() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn last_lines_outlive_a_deleted_pod() {
+    let _alone = TURN.lock().await;
+    let Some(world) = World::new().await else { return };
+    logs::the_last_lines_of_a_deleted_pod_are_kept(&world).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn pods_serve_through_the_gateway() {
     let _alone = TURN.lock().await;
     let Some(world) = World::new().await else { return };

@@ -1,17 +1,13 @@
 //! Logs of all ranks, and of Pods that their cluster has no log of any more.
 
-use muster_e2e::local::{muster_exe, until_within};
+use muster_e2e::local::{Frozen, muster_exe, until_within};
 use serde_json::json;
 use tokio::process::Command;
 
 use super::{PATIENCE, World};
 
 pub(super) async fn all(world: &World) {
-    tokio::join!(
-        all_ranks_are_shown(world),
-        a_silent_pod_has_an_empty_log(world),
-        the_last_lines_of_a_deleted_pod_are_kept(world)
-    );
+    tokio::join!(all_ranks_are_shown(world), a_silent_pod_has_an_empty_log(world));
 }
 
 async fn a_silent_pod_has_an_empty_log(world: &World) {
@@ -44,25 +40,29 @@ async fn muster_logs(world: &World, what: &str) -> String {
     String::from_utf8(said.stdout).expect("UTF-8")
 }
 
-async fn the_last_lines_of_a_deleted_pod_are_kept(world: &World) {
+/// The agent is frozen until the log is gone, so it always loses the race with the kubelet.
+pub(super) async fn the_last_lines_of_a_deleted_pod_are_kept(world: &World) {
     let (kubectl, cluster) = (&world.kubectl, &world.clusters[1]);
-    // The program is slow to stop, because the kubelet may otherwise remove its log before the agent sees the deletion.
-    let script =
-        "trap 'sleep 5; echo last words; exit 1' TERM; echo first words; while :; do sleep 0.1; done";
+    let script = "trap 'echo last words; exit 1' TERM; echo first words; while :; do sleep 0.1; done";
     let mut job = world.job_on("going", script, cluster);
     job["spec"]["backoffLimit"] = json!(0);
-    job["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] = json!(30);
     kubectl.ok_with("apply -f -", job).await;
     kubectl.ok("wait --for=jsonpath={.status.ready}=1 job/going --timeout=90s").await;
     let pods = kubectl.get("pods -l job-name=going").await;
     let pod = pods["items"][0]["metadata"]["name"].as_str().expect("a name").to_owned();
-    world.on(cluster, &["delete", "pod", "-n", "team", &pod, "--wait=false"]).await;
-    kubectl.ok("wait --for=condition=failed job/going --timeout=90s").await;
-    until_within(PATIENCE, "the cluster to have removed the log", || async {
-        let said = world.on(cluster, &["logs", "-n", "team", &pod]).await;
-        (!said.contains("last words")).then_some(())
+    until_within(PATIENCE, "the first line", || async {
+        kubectl.ok(&format!("logs {pod}")).await.contains("first words").then_some(())
     })
     .await;
+    let agent = Frozen::freeze(&world.federation, &cluster.name);
+    world.on(cluster, &["delete", "pod", "-n", "team", &pod, "--wait=false"]).await;
+    until_within(PATIENCE, "the cluster to have removed the log", || async {
+        let said = world.on(cluster, &["logs", "-n", "team", &pod]).await;
+        (!said.contains("words")).then_some(())
+    })
+    .await;
+    agent.thaw();
+    kubectl.ok("wait --for=condition=failed job/going --timeout=90s").await;
     assert_eq!(kubectl.ok(&format!("logs {pod}")).await, "first words\nlast words\n");
     assert_eq!(kubectl.ok(&format!("logs {pod} --tail=1")).await, "last words\n");
     kubectl.ok("delete job going --timeout=60s").await;

@@ -43,8 +43,12 @@ mod inner;
 mod interruptions;
 mod inventory;
 mod kept_logs;
+#[cfg(test)]
+mod kept_logs_tests;
 mod labels;
+mod last_lines;
 mod leader_election;
+mod log_follower;
 mod logs;
 mod manifest;
 mod marks;

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | gated by a start that broke off | deleted, so that it never runs |
 //! | bound to a Node | gets an owner Job in place of our finalizer (`owner_job`) |
+//! | runs, or is being deleted | its log is followed by `kept_logs` |
 //! | waits for its files, or has written its outputs | served by `courier` |
 //! | ended, and the end is in the journal | loses our finalizer, so that it can go without the agent |
 //! | object gone without an end | settled by `vanished` |
@@ -92,7 +93,10 @@ impl Inner {
             self.gone_since.stop(id);
             return Ok(Swept::Again);
         }
-        let Some(seen) = self.pod(id) else { return self.settle_vanished(id).await };
+        let Some(seen) = self.pod(id) else {
+            self.kept_logs.stop_following(id);
+            return self.settle_vanished(id).await;
+        };
         self.kept_logs.look_at(&self.calls, &seen);
         if let PodState::Ended(end) = &seen.state {
             return self.release(&seen, end).await.map(|()| Swept::Done);
