@@ -3,16 +3,19 @@
 //! ```text
 //!  tests/released/COMMIT/raft          the log of a replica, without the zeros that its file is filled up with, and its snapshot
 //!                       /hub.backup    a backup of the same hub
+//!                       /store         the packs of that replica
 //!                       /tokens.json   tokens of that hub, which cannot run again because its keys are gone
 //!                       /checkpoint    a checkpoint folder and the files in it; `e2e` restores it
 //!                       /digests       index, revision and digest of the state after each entry
 //!                       /objects.json  each object as clients saw it
 //! ```
 //!
-//! 9d9a8e9 has no snapshot, tokens or checkpoint. `tests/released/record` makes all but `digests` and `objects.json`. The release
-//! itself writes those, with `UPDATE_RELEASED=COMMIT cargo test --workspace --test it released`; a later version never rewrites them.
+//! 9d9a8e9 has no snapshot, tokens or checkpoint, and packs begin with 12ecddb6. `tests/released/record` makes all but `digests` and
+//! `objects.json`. The release itself writes those, with `UPDATE_RELEASED=COMMIT cargo test --workspace --test it released`; a later
+//! version never rewrites them.
 
 mod level_12;
+mod level_33;
 mod reconcilers;
 mod release;
 
@@ -28,7 +31,8 @@ use serde_json::{Map, Value};
 use self::release::Release;
 
 /// Kinds that the hub stores and does not serve as Kubernetes objects.
-const INTERNAL: [&str; 8] = [
+const INTERNAL: [&str; 9] = [
+    kinds::REPLICAS,
     kinds::TREE,
     kinds::INTERRUPTIONS,
     kinds::TERRAFORM_STATE,
@@ -126,28 +130,18 @@ fn objects_of_releases_are_shown_whole() {
 
 /// Whether the recording of a release must have an object of this kind.
 fn is_recorded(release: &Release, kind: &str) -> bool {
-    let is_newer = release.name == "9d9a8e9" && KINDS_AFTER_9D9A8E9.contains(&kind);
+    let is_newer = match release.name {
+        "9d9a8e9" => KINDS_AFTER_9D9A8E9.contains(&kind) || KINDS_AFTER_F995BD20.contains(&kind),
+        "f995bd20" => KINDS_AFTER_F995BD20.contains(&kind),
+        _ => false,
+    };
     !is_newer && !KINDS_IN_NO_RECORDING.contains(&kind)
 }
 
 /// Kinds of which no recording has an object. A kind that is newer than all releases belongs here.
-const KINDS_IN_NO_RECORDING: [&str; 22] = [
-    // These are newer than all releases.
-    "Deployment",
-    "DeviceClass",
-    "Gateway",
-    "IdlePolicy",
-    "Model",
-    "InferenceService",
-    "LimitRange",
-    "Notifier",
-    "ReplicaSet",
-    "ResourceClaim",
-    "ResourceClaimTemplate",
-    "ResourceQuota",
-    "ValidatingAdmissionPolicy",
-    "ValidatingAdmissionPolicyBinding",
+const KINDS_IN_NO_RECORDING: [&str; 8] = [
     // The hub refuses or derives these.
+    "ResourceClaim",
     "CustomResourceDefinition",
     "MultiKueueCluster",
     "MultiKueueConfig",
@@ -157,7 +151,24 @@ const KINDS_IN_NO_RECORDING: [&str; 22] = [
     "CertificateSigningRequest",
     // This needs a spot notice from a cloud.
     kinds::INTERRUPTIONS,
-    // This is newer than all releases.
+];
+
+/// Kinds that the second release did not have.
+const KINDS_AFTER_F995BD20: [&str; 15] = [
+    "Deployment",
+    "DeviceClass",
+    "Gateway",
+    "IdlePolicy",
+    "Model",
+    "InferenceService",
+    "LimitRange",
+    "Notifier",
+    "ReplicaSet",
+    "ResourceClaimTemplate",
+    "ResourceQuota",
+    "ValidatingAdmissionPolicy",
+    "ValidatingAdmissionPolicyBinding",
+    kinds::REPLICAS,
     kinds::TREE,
 ];
 

@@ -16,6 +16,8 @@ use super::release::Release;
 use super::{all_objects, apply, replay, shown};
 
 const RELEASE: &str = "f995bd20";
+/// The releases whose recordings have a snapshot and tokens.
+const SINCE_LEVEL_12: [&str; 2] = [RELEASE, "12ecddb6"];
 
 fn snapshot() -> State {
     Release::open(RELEASE).snapshot(|_| {})
@@ -43,7 +45,12 @@ fn authenticate(state: &State, token: &str) -> Identity {
 /// A replica starts this way. Its archive is not durable, so each start fills it again (decision 0040).
 #[test]
 fn the_snapshot_and_the_log_behind_it_give_the_same_states_with_jobs_on_disk() {
-    let release = Release::open(RELEASE);
+    for name in SINCE_LEVEL_12 {
+        check_start_from_snapshot(&Release::open(name));
+    }
+}
+
+fn check_start_from_snapshot(release: &Release) {
     let entries = release.entries();
     let snapshot_index = release.snapshot_index();
     let (before, behind) = entries.split_at(entries.partition_point(|entry| entry.index <= snapshot_index));
@@ -126,7 +133,12 @@ fn the_snapshot_has_a_cron_job_a_pod_and_field_managers() {
 
 #[test]
 fn tokens_still_authenticate_and_have_the_rights_of_their_roles() {
-    let release = Release::open(RELEASE);
+    for name in SINCE_LEVEL_12 {
+        check_tokens(&Release::open(name));
+    }
+}
+
+fn check_tokens(release: &Release) {
     let state = release.snapshot(|_| {});
     let mut policy = Policy::default();
     for object in state.objects().filter(|object| POLICY_KINDS.contains(&object.key.kind.as_str())) {

@@ -11,7 +11,7 @@ use muster_proto::log::read_snapshot;
 use tempfile::TempDir;
 
 /// The commits that count as released, oldest first.
-const NAMES: [&str; 2] = ["9d9a8e9", "f995bd20"];
+const NAMES: [&str; 3] = ["9d9a8e9", "f995bd20", "12ecddb6"];
 
 /// The stored files of one release.
 pub struct Release {
@@ -65,6 +65,10 @@ impl Release {
 
     pub fn backup(&self) -> Backup {
         Backup::read(&self.unpacked.path().join("hub.backup")).expect("a backup")
+    }
+
+    pub fn store(&self) -> PathBuf {
+        self.unpacked.path().join("store")
     }
 
     fn log(&self) -> LogSummary {
