@@ -212,7 +212,7 @@ export type Routes = {
   VERIFY_HISTORY: { method: "GET"; path: "/muster/v1/audit/verify"; query: Record<string, never>; request: undefined; answer: Verification };
   AUTHORITIES: { method: "GET"; path: "/muster/v1/authority"; query: Record<string, never>; request: undefined; answer: Authorities };
   ROTATE_AUTHORITY: { method: "POST"; path: "/muster/v1/authority/rotate"; query: Record<string, never>; request: RotateAuthority; answer: RotationStep };
-  BACKUP: { method: "GET"; path: "/muster/v1/backup"; query: { history?: boolean | null }; request: undefined; answer: unknown };
+  BACKUP: { method: "GET"; path: "/muster/v1/backup"; query: { history?: boolean | null; incomplete?: boolean | null }; request: undefined; answer: unknown };
   BATCH: { method: "POST"; path: "/muster/v1/batch"; query: Record<string, never>; request: Batch; answer: BatchAnswers };
   BUDGETS: { method: "GET"; path: "/muster/v1/budgets"; query: { namespace?: string | null }; request: undefined; answer: BudgetList };
   DESTROY_POOL_MEMBERS: { method: "POST"; path: "/muster/v1/burstpools/{name}/destroy"; query: Record<string, never>; request: DestroyRequest; answer: Destruction };

@@ -24,13 +24,21 @@ pub enum Fsync {
 pub struct Hub {
     dir: PathBuf,
     fsync: Fsync,
+    env: Vec<(String, String)>,
     children: Vec<Child>,
 }
 
 impl Hub {
     /// Starts all replicas of a state folder.
     pub fn start(dir: &Path, fsync: Fsync) -> Hub {
-        let mut hub = Hub { dir: dir.to_owned(), fsync, children: Vec::new() };
+        let mut hub = Hub { dir: dir.to_owned(), fsync, env: Vec::new(), children: Vec::new() };
+        hub.start_again();
+        hub
+    }
+
+    /// Starts all replicas with additional environment variables.
+    pub fn start_with_env(dir: &Path, env: Vec<(String, String)>) -> Hub {
+        let mut hub = Hub { dir: dir.to_owned(), fsync: Fsync::Works, env, children: Vec::new() };
         hub.start_again();
         hub
     }
@@ -76,7 +84,7 @@ impl Hub {
         let mut command = Command::new(muster_exe());
         // The stdin pipe makes the replica exit if the test is killed.
         command.args(["controller", "--with-parent", "--config"]).arg(config).stdin(Stdio::piped());
-        command.stdout(log.try_clone().expect("shared")).stderr(log);
+        command.stdout(log.try_clone().expect("shared")).stderr(log).envs(self.env.clone());
         if self.fsync == Fsync::Lies {
             // SAFETY: between fork and exec the closure makes system calls only, on values that were made before.
             unsafe { command.pre_exec(forget_to_sync) };

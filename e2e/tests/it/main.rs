@@ -33,6 +33,7 @@ mod kube;
 mod kubectl;
 mod leader_worker_sets;
 mod lines;
+mod lost_hub;
 mod manual;
 mod many_objects;
 mod members;

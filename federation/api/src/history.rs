@@ -87,4 +87,6 @@ pub struct SegmentQuery {
 pub struct BackupQuery {
     /// Whether to include the audit log, the ledger and past events. Older versions cannot read such a backup.
     pub history: Option<bool>,
+    /// Whether to answer although stored files are lost. The field `lacks` in the backup's first line then names them.
+    pub incomplete: Option<bool>,
 }

@@ -100,6 +100,12 @@ pub struct SnapshotReport {
     pub audit_records: u64,
     /// Objects by kind.
     pub objects: BTreeMap<String, u64>,
+    /// The models, datasets, outputs and working folders that a backup does not hold completely.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub lacks: Vec<String>,
+    /// The first problem of a backup's history.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub history_problem: Option<String>,
 }
 
 /// Returns the number of voting replicas according to the last snapshot in a replica's folder, or `None` if it cannot be read.
@@ -146,9 +152,9 @@ pub fn log(folder: &Path, last: usize) -> anyhow::Result<LogReport> {
 ///
 /// # Errors
 /// If there is no snapshot or it fails verification.
-pub fn snapshot(folder: &Path) -> anyhow::Result<SnapshotReport> {
+pub async fn snapshot(folder: &Path) -> anyhow::Result<SnapshotReport> {
     if folder.is_file() {
-        return backup(folder);
+        return backup(folder).await;
     }
     let file = newest_snapshot(&raft_folder(folder))?;
     let open = File::open(&file).with_context(|| format!("{}: cannot be opened", file.display()))?;
@@ -159,9 +165,11 @@ pub fn snapshot(folder: &Path) -> anyhow::Result<SnapshotReport> {
     Ok(report(&file, bytes, &state))
 }
 
-fn backup(file: &Path) -> anyhow::Result<SnapshotReport> {
+async fn backup(file: &Path) -> anyhow::Result<SnapshotReport> {
     let backup = Backup::read(file)?;
-    Ok(report(file, backup.label.bytes, backup.state()))
+    let lacks = backup.lacks().await?;
+    let history_problem = backup.label.history_problem.clone();
+    Ok(SnapshotReport { lacks, history_problem, ..report(file, backup.label.bytes, backup.state()) })
 }
 
 fn report(file: &Path, bytes: u64, state: &State) -> SnapshotReport {
@@ -178,6 +186,8 @@ fn report(file: &Path, bytes: u64, state: &State) -> SnapshotReport {
         digest: format!("{:032x}", state.digest()),
         audit_records: state.audit().sequence,
         objects: kinds,
+        lacks: Vec::new(),
+        history_problem: None,
     }
 }
 

@@ -11,7 +11,7 @@ use http_body_util::BodyExt;
 use indicatif::{ProgressBar, ProgressStyle};
 use muster_api::history::BackupQuery;
 use muster_api::routes;
-use muster_controller::backup::{Check, Label};
+use muster_controller::backup::{Check, INCOMPLETE_SUFFIX, Label};
 
 use super::hub::HubArgs;
 use crate::client::Api;
@@ -20,7 +20,7 @@ use crate::exit::{Exit, Failure};
 /// Arguments of `muster backup`.
 #[derive(Args)]
 #[command(
-    after_help = "Secrets stay encrypted in the backup: keep the hub's key file (keys/secrets.key) in another place. `muster restore` makes a new hub from both."
+    after_help = "Secrets stay encrypted in the backup: keep the hub's key file (keys/secrets.key) in another place. `muster restore` makes a new hub from both.\n\nExit code: 1 if stored files are lost. The backup without them is FILE.incomplete, and FILE stays as it was."
 )]
 pub struct BackupArgs {
     /// File to write; `-` for standard output
@@ -35,27 +35,29 @@ pub struct BackupArgs {
 /// Takes a backup.
 pub async fn run(args: BackupArgs) -> anyhow::Result<Exit> {
     let api = args.hub.api()?;
-    let uri = routes::BACKUP.uri(&[], &BackupQuery { history: Some(!args.no_history) });
+    let query = BackupQuery { history: Some(!args.no_history), incomplete: Some(true) };
+    let uri = routes::BACKUP.uri(&[], &query);
     if args.file.as_os_str() == "-" {
-        copy(&api, &uri, &mut io::stdout()).await?;
+        let label = copy(&api, &uri, &mut io::stdout()).await?;
+        check_complete(&label, "the backup")?;
         return Ok(Exit::Done);
     }
     // Write by rename, so that a failed backup leaves the previous file intact.
     let mut name = args.file.clone().into_os_string();
     name.push(".partial");
     let partial = PathBuf::from(name);
-    let taken = take(&api, &uri, &partial, &args.file).await;
+    let mut taken = take(&api, &uri, &partial, &args.file).await;
+    // The hub breaks off if it finds damaged packs, and names their files at the next try.
+    if taken.as_ref().is_err_and(Failure::is_unreachable) {
+        taken = take(&api, &uri, &partial, &args.file).await;
+    }
     if taken.is_err() {
         let _ = fs::remove_file(&partial);
     }
     let label = taken?;
-    eprintln!(
-        "{}: revision {} of {}, {} bytes",
-        args.file.display(),
-        label.revision,
-        label.time,
-        label.content_bytes()
-    );
+    let name = final_path(&args.file, &label).display().to_string();
+    check_complete(&label, &name)?;
+    eprintln!("{name}: revision {} of {}, {} bytes", label.revision, label.time, label.content_bytes());
     Ok(Exit::Done)
 }
 
@@ -66,10 +68,25 @@ async fn take(api: &Api, uri: &str, partial: &Path, file: &Path) -> Result<Label
         options.write(true).create(true).truncate(true).mode(0o600).open(partial).map_err(failed)?;
     let label = copy(api, uri, &mut out).await?;
     out.sync_all().map_err(failed)?;
-    fs::rename(partial, file).map_err(failed)?;
+    fs::rename(partial, final_path(file, &label)).map_err(failed)?;
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     File::open(folder).and_then(|folder| folder.sync_all()).map_err(failed)?;
     Ok(label)
+}
+
+fn final_path(file: &Path, label: &Label) -> PathBuf {
+    let mut path = file.as_os_str().to_owned();
+    if label.losses().is_some() {
+        path.push(INCOMPLETE_SUFFIX);
+    }
+    path.into()
+}
+
+fn check_complete(label: &Label, name: &str) -> Result<(), Failure> {
+    let Some(losses) = label.losses() else { return Ok(()) };
+    Err(Failure::negative(format!(
+        "{name} lacks files that the hub has lost: {losses}; send them again or remove them, and take another backup"
+    )))
 }
 
 /// Streams the backup from the hub to `out` and checks that it is complete.

@@ -27,6 +27,9 @@ enum InspectVerb {
     )]
     Log(LogArgs),
     /// Read the newest snapshot of a replica, or a backup, and check its objects against its digest
+    #[command(
+        after_help = "Exit code: 0 if it is intact, 1 if a backup lacks files, 73 if it is damaged or cannot be read."
+    )]
     Snapshot(SnapshotArgs),
 }
 
@@ -52,7 +55,7 @@ struct SnapshotArgs {
 }
 
 /// Reads a log or snapshot and prints a report.
-pub fn run(args: InspectArgs) -> anyhow::Result<Exit> {
+pub async fn run(args: InspectArgs) -> anyhow::Result<Exit> {
     match args.verb {
         InspectVerb::Log(args) => {
             let report = inspect::log(&args.folder, args.last).map_err(|error| unreadable(&error))?;
@@ -64,13 +67,13 @@ pub fn run(args: InspectArgs) -> anyhow::Result<Exit> {
             Ok(if report.refusal.is_none() { Exit::Done } else { Exit::No })
         }
         InspectVerb::Snapshot(args) => {
-            let report = inspect::snapshot(&args.folder).map_err(|error| unreadable(&error))?;
+            let report = inspect::snapshot(&args.folder).await.map_err(|error| unreadable(&error))?;
             let text = match args.output {
                 Some(format) => format.render(&serde_json::to_value(&report)?)?,
                 None => snapshot_text(&report),
             };
             screen::print(&text)?;
-            Ok(Exit::Done)
+            Ok(if report.lacks.is_empty() { Exit::Done } else { Exit::No })
         }
     }
 }
@@ -133,8 +136,14 @@ fn range(ends: Option<(u64, u64)>) -> String {
 fn snapshot_text(report: &SnapshotReport) -> String {
     let rows: Vec<_> =
         report.objects.iter().map(|(kind, count)| vec![kind.clone(), count.to_string()]).collect();
+    let verdict = if report.lacks.is_empty() { "It checks out" } else { "It is incomplete" };
+    let mut gaps: String =
+        report.lacks.iter().map(|name| format!("It lacks: {}\n", screen::harmless(name))).collect();
+    if let Some(problem) = &report.history_problem {
+        gaps += &format!("Its history is incomplete: {}\n", screen::harmless(problem));
+    }
     format!(
-        "{}\nIt checks out: {} bytes, revision {} of {}, generation {}, digest {}, {} audit records before it\n\n{}",
+        "{}\n{verdict}: {} bytes, revision {} of {}, generation {}, digest {}, {} audit records before it\n{gaps}\n{}",
         report.file,
         report.bytes,
         report.revision,

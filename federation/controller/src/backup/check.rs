@@ -7,7 +7,7 @@ use super::{FORMAT, Label, VERSION};
 use crate::history::hex;
 
 /// The longest label.
-const LABEL_MAX: usize = 4 << 10;
+pub(super) const LABEL_MAX: usize = 4 << 10;
 
 /// Incremental verifier of a backup.
 pub struct Check {
@@ -118,6 +118,11 @@ impl Check {
             Err(NoBackup::Damaged { expected: label.sha256, found })
         }
     }
+}
+
+/// Reads the label from the first bytes of a file.
+pub(super) fn label_at_start(start: &[u8]) -> Result<Label, NoBackup> {
+    read_label(start.split(|byte| *byte == b'\n').next().unwrap_or_default())
 }
 
 /// Parses the label, checking the version first because a newer label may have other fields.

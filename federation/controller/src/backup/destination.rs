@@ -21,7 +21,8 @@ use tokio::io::AsyncWriteExt;
 use tokio::task::spawn_blocking;
 use tokio_util::io::{StreamReader, SyncIoBridge};
 
-use super::{Check, Draft, Label};
+use super::check::{LABEL_MAX, label_at_start};
+use super::{Check, Draft, INCOMPLETE_SUFFIX, Label, Saved};
 use crate::config::BackupConfig;
 
 const TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ.backup";
@@ -45,11 +46,9 @@ impl Destination {
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&config.to)?;
         // A killed leader leaves its unfinished file behind, with `#` in the name.
         for entry in fs::read_dir(&config.to)?.flatten() {
-            if entry
-                .file_name()
-                .to_str()
-                .is_some_and(|name| name.starts_with(&prefix) && name.contains(".backup#"))
-            {
+            if entry.file_name().to_str().is_some_and(|name| {
+                name.starts_with(&prefix) && name.contains(".backup") && name.contains('#')
+            }) {
                 fs::remove_file(entry.path())?;
             }
         }
@@ -59,18 +58,24 @@ impl Destination {
         })
     }
 
-    /// Returns the times of all backups, oldest first.
-    pub async fn list(&self) -> anyhow::Result<Vec<TimeMs>> {
+    /// Returns all backups, oldest first.
+    pub async fn list(&self) -> anyhow::Result<Vec<Saved>> {
         let objects = self.objects.list_with_delimiter(None).await?.objects;
-        let mut times: Vec<TimeMs> =
-            objects.iter().filter_map(|object| self.time_of(&object.location)).collect();
-        times.sort();
-        Ok(times)
+        let mut all: Vec<Saved> =
+            objects.iter().filter_map(|object| self.saved_at(&object.location)).collect();
+        all.sort();
+        Ok(all)
+    }
+
+    pub async fn label(&self, saved: Saved) -> anyhow::Result<Label> {
+        let start = self.objects.get_range(&self.path_of(saved)?, 0..LABEL_MAX as u64).await?;
+        Ok(label_at_start(&start)?)
     }
 
     /// Writes a backup and reads it again. A copy that fails this check is deleted.
-    pub async fn save(&self, draft: Draft, time: TimeMs) -> anyhow::Result<()> {
-        let path = self.path_of(time)?;
+    pub async fn save(&self, draft: Draft, time: TimeMs) -> anyhow::Result<Saved> {
+        let saved = Saved { time, is_complete: draft.label.losses().is_none() };
+        let path = self.path_of(saved)?;
         let label = draft.label.clone();
         let state = draft.state.clone();
         let upload = BufWriter::with_capacity(Arc::clone(&self.objects), path.clone(), PART_BYTES);
@@ -88,23 +93,28 @@ impl Destination {
         };
         let verified = read_again.await;
         if verified.is_err() {
-            self.delete(time).await?;
+            self.delete(saved).await?;
         }
-        verified.context("the written copy did not pass its check")
+        verified.context("the written copy did not pass its check")?;
+        Ok(saved)
     }
 
-    pub async fn delete(&self, time: TimeMs) -> anyhow::Result<()> {
-        Ok(self.objects.delete(&self.path_of(time)?).await?)
+    pub async fn delete(&self, saved: Saved) -> anyhow::Result<()> {
+        Ok(self.objects.delete(&self.path_of(saved)?).await?)
     }
 
-    fn path_of(&self, time: TimeMs) -> anyhow::Result<Path> {
-        let time = Timestamp::from_millisecond(time.0.try_into()?)?;
-        Ok(Path::from(format!("{}{}", self.prefix, time.strftime(TIME_FORMAT))))
+    fn path_of(&self, saved: Saved) -> anyhow::Result<Path> {
+        let time = Timestamp::from_millisecond(saved.time.0.try_into()?)?;
+        let suffix = if saved.is_complete { "" } else { INCOMPLETE_SUFFIX };
+        Ok(Path::from(format!("{}{}{suffix}", self.prefix, time.strftime(TIME_FORMAT))))
     }
 
-    fn time_of(&self, path: &Path) -> Option<TimeMs> {
-        let time = DateTime::strptime(TIME_FORMAT, path.as_ref().strip_prefix(&self.prefix)?).ok()?;
-        Some(TimeMs(Offset::UTC.to_timestamp(time).ok()?.as_millisecond().try_into().ok()?))
+    fn saved_at(&self, path: &Path) -> Option<Saved> {
+        let name = path.as_ref().strip_prefix(&self.prefix)?;
+        let without_suffix = name.strip_suffix(INCOMPLETE_SUFFIX);
+        let time = DateTime::strptime(TIME_FORMAT, without_suffix.unwrap_or(name)).ok()?;
+        let time = TimeMs(Offset::UTC.to_timestamp(time).ok()?.as_millisecond().try_into().ok()?);
+        Some(Saved { time, is_complete: without_suffix.is_none() })
     }
 }
 

@@ -10,8 +10,9 @@ use muster_files::{PACK_BYTES_MAX, PackKey};
 use muster_model::level;
 use tokio::runtime::Handle;
 
+use super::packs::{Selection, select, unless_gone};
 use super::records::{HEAD_BYTES, record_head};
-use super::{Label, VERSION, write_state};
+use super::{Label, VERSION, lacks, write_state};
 use crate::history::{ExportedFile, Heads, History, StreamName};
 use crate::store::Store;
 use crate::upkeep::rotation::view_with_authority;
@@ -45,11 +46,16 @@ impl Draft {
             // A failed export must not count as a failure of the history itself.
             history = store.hub.history().change(move |files| Ok(files.export(&heads))).await??;
         }
-        let packs = store.packs_to_back_up(&view.state).await?;
+        let Selection { packs, incomplete } = select(store, &view.state).await?;
+        let lacks = lacks::names(&view.state, &incomplete);
+        if !lacks.is_empty() {
+            tracing::warn!(?lacks, "the backup lacks lost files");
+        }
         let store = Arc::clone(store);
         let measured = tokio::task::spawn_blocking(move || {
             let store_bytes = packs.values().map(|bytes| HEAD_BYTES as u64 + u64::from(*bytes)).sum();
             let mut label = Label::of(&view, cluster_id, store_bytes)?;
+            label.lacks = Some(lacks::shortened(lacks));
             if with_history {
                 let size = |file: &ExportedFile| {
                     file.bytes + file.bytes.div_ceil(RECORD_BYTES_MAX) * HEAD_BYTES as u64
@@ -70,11 +76,7 @@ impl Draft {
     pub fn write(self, out: &mut dyn Write) -> io::Result<()> {
         out.write_all(self.label.line().as_bytes())?;
         write_state(&self.state, false, out)?;
-        for key in self.packs.keys() {
-            let pack = Handle::current().block_on(self.store.read(key)).map_err(io::Error::other)?;
-            out.write_all(&record_head(&key.namespace, &pack))?;
-            out.write_all(&pack)?;
-        }
+        self.write_packs(out)?;
         for mut file in self.history {
             for start in (0..file.bytes).step_by(PACK_BYTES_MAX) {
                 let mut part = vec![0; RECORD_BYTES_MAX.min(file.bytes - start) as usize];
@@ -84,6 +86,27 @@ impl Draft {
             }
         }
         out.flush()
+    }
+
+    /// A pack without an intact copy fails the backup, whose label is written already. The other packs are still read: that
+    /// discards all damaged ones, so that the next try names everything that is lost.
+    fn write_packs(&self, out: &mut dyn Write) -> io::Result<()> {
+        let mut lost = 0;
+        for key in self.packs.keys() {
+            let read = Handle::current().block_on(self.store.read(key));
+            let Some(pack) = unless_gone(read).map_err(io::Error::other)? else {
+                lost += 1;
+                continue;
+            };
+            if lost == 0 {
+                out.write_all(&record_head(&key.namespace, &pack))?;
+                out.write_all(&pack)?;
+            }
+        }
+        if lost > 0 {
+            return Err(io::Error::other(format!("{lost} of the store's packs have no intact copy")));
+        }
+        Ok(())
     }
 }
 

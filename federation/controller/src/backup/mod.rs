@@ -10,8 +10,12 @@
 mod check;
 mod destination;
 mod draft;
+mod lacks;
+mod packs;
 mod records;
 mod restore;
+mod retention;
+mod search;
 
 use std::io::{self, Write};
 
@@ -27,6 +31,11 @@ pub use check::Check;
 pub(crate) use destination::Destination;
 pub(crate) use draft::Draft;
 pub use restore::{Backup, RestoreTarget};
+pub(crate) use retention::{Saved, replaced};
+pub use search::{Found, Search};
+
+/// Ends the file name of a backup that lacks something, so that it never takes the place of a complete one.
+pub const INCOMPLETE_SUFFIX: &str = ".incomplete";
 
 /// The value of the label's `format` field.
 const FORMAT: &str = "muster-backup";
@@ -64,6 +73,9 @@ pub struct Label {
     /// The first problem that the hash chains of that history had.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history_problem: Option<String>,
+    /// The models, datasets, outputs and working folders that had lost files. Absent if the writer, 0.1.0, did not record them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lacks: Option<Vec<String>>,
 }
 
 fn is_zero(bytes: &u64) -> bool {
@@ -113,12 +125,18 @@ impl Label {
             store_bytes,
             history_bytes: 0,
             history_problem: None,
+            lacks: None,
         })
     }
 
     /// Returns the size of everything behind the label.
     pub fn content_bytes(&self) -> u64 {
         self.bytes.saturating_add(self.store_bytes).saturating_add(self.history_bytes)
+    }
+
+    /// Lists the lost files for a message, if the label names any.
+    pub fn losses(&self) -> Option<String> {
+        self.lacks.as_ref().filter(|lacks| !lacks.is_empty()).map(|lacks| lacks.join(", "))
     }
 
     /// Serializes the label as one line of JSON.

@@ -5,13 +5,15 @@
 //!  record := name size hash bytes     64 bytes padded with zeros; 4 bytes, big-endian; SHA-256 of the other three
 //! ```
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{BufRead, Write};
+use std::ops::Range;
 use std::path::Path;
 
 use anyhow::{Context, ensure};
 use aws_lc_rs::digest;
-use muster_files::{PACK_BYTES_MAX, Pack};
+use muster_files::{PACK_BYTES_MAX, Pack, PackKey};
 use muster_kubeapi::validate::names;
 
 use crate::history::ExportedFile;
@@ -66,15 +68,8 @@ impl RecordCheck {
 
 /// Writes all records into the folder of a store and the empty folder of a history.
 pub(super) fn unpack(mut records: impl BufRead, store: &Path, history: &Path) -> anyhow::Result<()> {
-    while !records.fill_buf()?.is_empty() {
-        let mut head = [0; HEAD_BYTES];
-        records.read_exact(&mut head)?;
-        let (name, size) = read_head(&head).context("the backup has changed since it was checked")?;
-        let mut pack = vec![0; size];
-        records.read_exact(&mut pack)?;
-        ensure!(record_head(name, &pack) == head, "the backup has changed since it was checked");
-
-        let is_history = ExportedFile::is_path(name);
+    while let Some((name, pack)) = next_record(&mut records)? {
+        let is_history = ExportedFile::is_path(&name);
         let path = if is_history {
             history.join(name)
         } else {
@@ -94,6 +89,35 @@ pub(super) fn unpack(mut records: impl BufRead, store: &Path, history: &Path) ->
         nix::unistd::syncfs(File::open(folder)?)?;
     }
     Ok(())
+}
+
+/// Returns the position of each pack in a file whose records of packs begin at `start`.
+pub(super) fn positions(
+    mut records: impl BufRead,
+    start: u64,
+) -> anyhow::Result<BTreeMap<PackKey, Range<u64>>> {
+    let mut positions = BTreeMap::new();
+    let mut end = start;
+    while let Some((namespace, pack)) = next_record(&mut records)? {
+        let first = end + HEAD_BYTES as u64;
+        end = first + pack.len() as u64;
+        positions.insert(PackKey::new(&namespace, Pack::of(&pack).digest), first..end);
+    }
+    Ok(positions)
+}
+
+/// Returns the name and the bytes of the next record.
+fn next_record(records: &mut impl BufRead) -> anyhow::Result<Option<(String, Vec<u8>)>> {
+    if records.fill_buf()?.is_empty() {
+        return Ok(None);
+    }
+    let mut head = [0; HEAD_BYTES];
+    records.read_exact(&mut head)?;
+    let (name, size) = read_head(&head).context("the backup has changed since it was checked")?;
+    let mut bytes = vec![0; size];
+    records.read_exact(&mut bytes)?;
+    ensure!(record_head(name, &bytes) == head, "the backup has changed since it was checked");
+    Ok(Some((name.to_owned(), bytes)))
 }
 
 /// Returns a record's name and size, if they are valid. The name becomes a part of a path.

@@ -13,6 +13,7 @@ use muster_model::{Kind, kinds};
 use muster_proto::log;
 
 use super::check::Check;
+use super::lacks::{self, Contents};
 use super::{Label, records, write_state};
 use crate::config::{ControllerConfig, GROUP_FILE, KnownReplicas, STORE_FOLDER};
 use crate::identity::authorities::{AuthoritySet, authority_key, write_sealed};
@@ -28,7 +29,8 @@ const UNFINISHED_HISTORY: &str = "history.restoring";
 pub struct Backup {
     pub label: Label,
     state: State,
-    file: PathBuf,
+    /// It stays open, because the old hub may delete or replace it.
+    file: File,
     /// The offset of the first pack in the file.
     packs_start: u64,
 }
@@ -57,23 +59,42 @@ impl Backup {
     /// # Errors
     /// It cannot be read, is no backup, of another version, or damaged.
     pub fn read(file: &Path) -> anyhow::Result<Backup> {
-        let name = file.display();
-        let open = || File::open(file).with_context(|| format!("{name}: cannot be opened"));
-        let (mut check, mut reader, mut part) = (Check::default(), open()?, vec![0; PART]);
+        let name = file.display().to_string();
+        Backup::of_file(File::open(file).with_context(|| format!("{name}: cannot be opened"))?, &name)
+    }
+
+    /// Reads an open file, which errors call `name`.
+    pub(super) fn of_file(mut file: File, name: &str) -> anyhow::Result<Backup> {
+        let (mut check, mut part) = (Check::default(), vec![0; PART]);
+        file.rewind().with_context(|| format!("{name}: cannot be read"))?;
         loop {
-            let length = reader.read(&mut part).with_context(|| format!("{name}: cannot be read"))?;
+            let length = file.read(&mut part).with_context(|| format!("{name}: cannot be read"))?;
             if length == 0 {
                 break;
             }
-            check.take(&part[..length]).with_context(|| name.to_string())?;
+            check.take(&part[..length]).with_context(|| name.to_owned())?;
         }
-        let label = check.finish().with_context(|| name.to_string())?;
-        let mut reader = BufReader::new(open()?);
+        let label = check.finish().with_context(|| name.to_owned())?;
+        file.rewind()?;
+        let mut reader = BufReader::new(&file);
         let packs_start = reader.read_until(b'\n', &mut Vec::new())? as u64 + label.bytes;
         let (header, objects) =
-            log::read_snapshot(reader.take(label.bytes)).with_context(|| name.to_string())?;
-        let state = State::restore(&header, objects.into_iter()).with_context(|| name.to_string())?;
-        Ok(Backup { label, state, file: file.to_owned(), packs_start })
+            log::read_snapshot(reader.take(label.bytes)).with_context(|| name.to_owned())?;
+        let state = State::restore(&header, objects.into_iter()).with_context(|| name.to_owned())?;
+        Ok(Backup { label, state, file, packs_start })
+    }
+
+    /// Returns the models, datasets, outputs and working folders that the backup does not hold completely.
+    ///
+    /// # Errors
+    /// The file cannot be read again.
+    pub async fn lacks(&self) -> anyhow::Result<Vec<String>> {
+        if let Some(names) = &self.label.lacks {
+            return Ok(names.clone());
+        }
+        let packs = records::positions(self.records(self.label.store_bytes)?, self.packs_start)?;
+        let incomplete = Contents { file: &self.file, packs }.incomplete_trees(&self.state).await?;
+        Ok(lacks::names(&self.state, &incomplete))
     }
 
     pub fn state(&self) -> &State {
@@ -142,15 +163,20 @@ impl Backup {
     }
 
     fn lay_packs(&self, data_dir: &Path) -> anyhow::Result<()> {
-        let mut file = File::open(&self.file)?;
-        file.seek(SeekFrom::Start(self.packs_start))?;
         let history = data_dir.join(UNFINISHED_HISTORY);
         if history.exists() {
             fs::remove_dir_all(&history)?;
         }
-        let all = BufReader::new(file).take(self.label.store_bytes + self.label.history_bytes);
+        let all = self.records(self.label.store_bytes + self.label.history_bytes)?;
         records::unpack(all, &data_dir.join(STORE_FOLDER), &history)
             .context("the store or the history cannot be restored")
+    }
+
+    /// Returns a reader of so many bytes of the records.
+    fn records(&self, bytes: u64) -> std::io::Result<impl BufRead> {
+        let mut file = &self.file;
+        file.seek(SeekFrom::Start(self.packs_start))?;
+        Ok(BufReader::new(file).take(bytes))
     }
 
     /// The configurations of a hub whose replicas have changed list different founders. Such replicas get different groups,

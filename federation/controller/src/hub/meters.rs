@@ -45,6 +45,7 @@ pub struct Meters {
 /// The result of the last look at the scheduled backups.
 #[derive(Clone, Debug, Default)]
 pub struct BackupStatus {
+    /// The time of the newest complete backup.
     pub newest: Option<TimeMs>,
     pub problem: Option<String>,
 }

@@ -232,24 +232,9 @@ impl Store {
             .map(drop)
     }
 
-    /// Returns the packs that a backup needs: those of the trees outside the bucket. Lost packs are left out.
-    pub async fn packs_to_back_up(&self, state: &State) -> Result<BTreeMap<PackKey, u32>, Error> {
-        let present: BTreeSet<PackKey> =
-            self.disk.packs.list().await?.into_iter().map(|pack| pack.key).collect();
-        let mut packs = BTreeMap::new();
-        for root in roots(state) {
-            if self.bucket.is_some() && !present.contains(&root) {
-                continue;
-            }
-            let Some(index) = unless_gone(self.index(&root).await)? else { continue };
-            for pack in &index.packs {
-                let key = root.sibling(pack.digest);
-                if present.contains(&key) || unless_gone(self.read(&key).await)?.is_some() {
-                    packs.insert(key, pack.bytes);
-                }
-            }
-        }
-        Ok(packs)
+    /// Lists the packs on this replica's disk.
+    pub async fn packs_on_disk(&self) -> Result<Vec<muster_files::StoredPack>, Error> {
+        self.disk.packs.list().await
     }
 
     /// Answers another replica. `replicas` describes the requests.
@@ -405,14 +390,4 @@ pub(super) fn gone(key: &PackKey) -> Error {
 
 pub(super) fn wrong_size(key: &PackKey) -> Error {
     Error::invalid(format!("pack {} has another size than is stated", key.digest))
-}
-
-fn unless_gone<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
-    match result {
-        Err(error @ Error::Refused { status: GONE, .. }) => {
-            tracing::warn!(%error, "the backup leaves out lost files");
-            Ok(None)
-        }
-        result => result.map(Some),
-    }
 }

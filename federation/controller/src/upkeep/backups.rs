@@ -10,7 +10,7 @@ use muster_kubeapi::cron::Schedule;
 use muster_model::{DurationMs, TimeMs};
 
 use super::upgrade::awaits_first_level;
-use crate::backup::{Destination, Draft};
+use crate::backup::{Destination, Draft, Label, Saved, replaced};
 use crate::clock::now;
 use crate::config::BackupConfig;
 use crate::hub::BackupStatus;
@@ -38,17 +38,20 @@ pub async fn back_up(store: Arc<Store>, config: BackupConfig, cluster_id: u128) 
             continue;
         }
         let mut status = hub.meters().backups().unwrap_or_default();
-        if let Err(error) = backups.take_if_due(&mut status).await {
-            let problem =
-                format!("the backup to {} has failed: {error:#}; it is tried again", backups.config.to);
-            tracing::warn!("{problem}");
-            status.problem = Some(problem);
-            due = now()
-                .plus(DurationMs(1000_u64.saturating_mul(2_u64.saturating_pow(failures))).min(RETRY_MAX));
-            failures += 1;
-        } else {
-            due = backups.due_after(status.newest);
-            failures = 0;
+        match backups.take_if_due(&mut status).await {
+            Ok(next) => {
+                due = next;
+                failures = 0;
+            }
+            Err(error) => {
+                let problem =
+                    format!("the backup to {} has failed: {error:#}; it is tried again", backups.config.to);
+                tracing::warn!("{problem}");
+                status.problem = Some(problem);
+                due = now()
+                    .plus(DurationMs(1000_u64.saturating_mul(2_u64.saturating_pow(failures))).min(RETRY_MAX));
+                failures += 1;
+            }
         }
         hub.meters().set_backups(Some(status));
     }
@@ -62,37 +65,52 @@ struct Backups {
 }
 
 impl Backups {
-    fn due_after(&self, newest: Option<TimeMs>) -> TimeMs {
-        newest.map_or(TimeMs(0), |newest| self.schedule.next_after(newest).unwrap_or(TimeMs(u64::MAX)))
+    fn due_after(&self, time: TimeMs) -> TimeMs {
+        self.schedule.next_after(time).unwrap_or(TimeMs(u64::MAX))
     }
 
-    async fn take_if_due(&self, status: &mut BackupStatus) -> anyhow::Result<()> {
+    /// Returns the time of the next backup.
+    async fn take_if_due(&self, status: &mut BackupStatus) -> anyhow::Result<TimeMs> {
         let config = self.config.clone();
         let cluster_id = self.cluster_id;
         let destination =
             tokio::task::spawn_blocking(move || Destination::open(&config, cluster_id)).await??;
-        let mut times = destination.list().await?;
+        let mut all = destination.list().await?;
         let time = now();
         // A file from a wrong clock must not put off all later backups.
-        times.retain(|taken| *taken <= time);
-        *status = BackupStatus { newest: times.last().copied(), problem: None };
-        if time < self.due_after(status.newest) {
-            return Ok(());
+        all.retain(|saved| saved.time <= time);
+        *status = BackupStatus { newest: newest_complete(&all), problem: None };
+        if let Some(last) = all.last().filter(|last| time < self.due_after(last.time)) {
+            if !last.is_complete {
+                status.problem = problem_of(&destination.label(*last).await?);
+            }
+            return Ok(self.due_after(last.time));
         }
+
         self.store.hub.linearizable().await?;
         let draft = Draft::new(&self.store, cluster_id, true).await?;
-        if let Some(problem) = &draft.label.history_problem {
-            status.problem = Some(format!(
-                "the last backup's history is incomplete ({problem}); see `muster audit verify`"
-            ));
-        }
-        destination.save(draft, time).await?;
-        status.newest = Some(time);
+        let problem = problem_of(&draft.label);
+        all.push(destination.save(draft, time).await?);
+        *status = BackupStatus { newest: newest_complete(&all), problem };
         tracing::info!(to = self.config.to, "a backup is written and verified");
         // Old backups go only after a new one has passed its check.
-        for old in times.iter().rev().skip(self.config.keep - 1) {
-            destination.delete(*old).await?;
+        for old in replaced(&all, self.config.keep) {
+            destination.delete(old).await?;
         }
-        Ok(())
+        Ok(self.due_after(time))
     }
+}
+
+fn newest_complete(all: &[Saved]) -> Option<TimeMs> {
+    all.iter().rfind(|saved| saved.is_complete).map(|saved| saved.time)
+}
+
+fn problem_of(label: &Label) -> Option<String> {
+    if let Some(losses) = label.losses() {
+        return Some(format!(
+            "the last backup has failed: it lacks {losses}; send these files again or remove them"
+        ));
+    }
+    let problem = label.history_problem.as_ref()?;
+    Some(format!("the last backup's history is incomplete ({problem}); see `muster audit verify`"))
 }

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use http::HeaderValue;
 use http::header::CONTENT_LENGTH;
 use muster_api::history::BackupQuery;
+use muster_kubeapi::status::{Reason, Status};
 use tokio::sync::mpsc;
 
 use crate::api::http::call::Call;
@@ -46,12 +47,19 @@ impl Write for Parts {
 /// Responds with a backup of the committed state.
 ///
 /// # Errors
-/// 503 without a leader or a stored certificate authority.
+/// 503 without a leader or a stored certificate authority. 410 if files are lost, unless the client accepts that.
 pub async fn answer(call: &Call) -> Answered {
     let query: BackupQuery = query::of(call)?;
     call.newest().await?;
     let draft = Draft::new(&call.api.uploads.store, call.api.cluster_id, query.history == Some(true)).await;
     let draft = draft.map_err(|error| refusal::unavailable(&format!("{error:#}")))?;
+    // A client that does not know the label's `lacks` would take the file for complete.
+    if let Some(losses) = draft.label.losses().filter(|_| query.incomplete != Some(true)) {
+        let message = format!(
+            "the backup would lack {losses}; send these files again, remove them, or use a newer `muster backup`"
+        );
+        return Err(Status::new(Reason::Gone, message));
+    }
     let length = draft.label.line().len() as u64 + draft.label.content_bytes();
     let (sender, parts) = mpsc::channel(PARTS_WAITING);
     tokio::task::spawn_blocking(move || {

@@ -2,6 +2,7 @@
 
 mod applies;
 mod archived;
+mod backups;
 mod bare_pods;
 mod batches;
 mod bodies;

@@ -43,8 +43,10 @@ pub fn write_disk(page: &mut Page, store: &Store, state: &State, data_dir: &Path
     if store.bucket.is_some() {
         bucket.set(u8::from(store.bucket_trouble.lock().is_none()));
     }
-    let newest = page
-        .gauge("muster_backup_timestamp_seconds", "Time of the newest scheduled backup, or 0 without one.");
+    let newest = page.gauge(
+        "muster_backup_timestamp_seconds",
+        "Time of the newest complete scheduled backup, or 0 without one.",
+    );
     if let Some(status) = store.hub.meters().backups() {
         newest.set(status.newest.unwrap_or_default().0 / 1000);
     }

@@ -5,7 +5,8 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use muster_controller::backup::RestoreTarget;
+use expect_test::expect;
+use muster_controller::backup::{Backup, Label, RestoreTarget};
 use muster_core::State;
 use muster_files::{Manifest, Packs, download};
 use muster_model::{Kind, kinds};
@@ -58,4 +59,37 @@ async fn a_hub_from_the_backup_has_the_same_files() {
     let folder = TempDir::new().unwrap();
     backup.lay(&RestoreTarget { data_dir: folder.path().to_owned(), id: 1, founders: vec![1] }).unwrap();
     assert_eq!(stored_files(backup.state(), &folder.path().join("store")).await, FILES);
+}
+
+/// Returns the backup as the release wrote it if the packs with these contents were lost.
+fn without_packs(backup: &[u8], lost: &[&str]) -> Vec<u8> {
+    const SIZE_AT: usize = 64;
+    const HEAD_BYTES: usize = 100;
+    let (line, rest) = backup.split_at(backup.iter().position(|byte| *byte == b'\n').unwrap() + 1);
+    let mut label: Label = serde_json::from_slice(line).unwrap();
+    let (snapshot, mut records) = rest.split_at(label.bytes as usize);
+    let mut content = snapshot.to_vec();
+    while !records.is_empty() {
+        let size = u32::from_be_bytes(records[SIZE_AT..SIZE_AT + 4].try_into().unwrap());
+        let (record, later) = records.split_at(HEAD_BYTES + size as usize);
+        if lost.iter().any(|text| text.as_bytes() == &record[HEAD_BYTES..]) {
+            label.store_bytes -= record.len() as u64;
+        } else {
+            content.extend(record);
+        }
+        records = later;
+    }
+    [serde_json::to_vec(&label).unwrap(), b"\n".to_vec(), content].concat()
+}
+
+#[tokio::test]
+async fn files_that_the_release_left_out_of_a_backup_are_named() {
+    let release = Release::open(RELEASE);
+    assert_eq!(release.backup().lacks().await.unwrap(), [""; 0]);
+
+    let lost = ["pixels\n", "42\n", "echo 42 >$MUSTER_OUTPUT/weights\n"];
+    let file = release.backup_file();
+    fs::write(&file, without_packs(&fs::read(&file).unwrap(), &lost)).unwrap();
+    let lacks = Backup::read(&file).unwrap().lacks().await.unwrap();
+    expect![[""]].assert_eq(&lacks.join("\n"));
 }

@@ -64,7 +64,11 @@ impl Release {
     }
 
     pub fn backup(&self) -> Backup {
-        Backup::read(&self.unpacked.path().join("hub.backup")).expect("a backup")
+        Backup::read(&self.backup_file()).expect("a backup")
+    }
+
+    pub fn backup_file(&self) -> PathBuf {
+        self.unpacked.path().join("hub.backup")
     }
 
     pub fn store(&self) -> PathBuf {
