@@ -30,6 +30,11 @@ pub fn needs_join(folder: &Path, ca_pin: &str) -> bool {
     own.is_none_or(|own| standing(&own, ca_pin, wall_clock()) != Validity::Good)
 }
 
+/// Returns the id by which the hub recognises this state folder, or `None` if there is no such folder.
+pub fn state_folder_id(folder: &Path) -> Option<u128> {
+    StateFolder::read_only(folder).ok().map(|folder| folder.id())
+}
+
 /// The identity in the folder, or a new one.
 pub(crate) async fn identity(
     folder: &StateFolder,

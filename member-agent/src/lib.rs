@@ -61,7 +61,7 @@ pub use backend::process::{ShimCommand, UidRange};
 pub use config::{AgentConfig, BadFlag, OnShutdown, UnusableFolder};
 pub use data::{DISK_NAME_MAX_BYTES, Manifest, ManifestError};
 pub use faults::{AgentGuard, guard_agent};
-pub use identity::needs_join;
+pub use identity::{needs_join, state_folder_id};
 pub use inventory::MemberEntry;
 pub use join::Refused;
 pub use muster_chaos_inject::{GuardArgs, GuardCommand, Target};

@@ -26,6 +26,7 @@ mod gateway;
 mod gpu_use;
 mod grants;
 mod idle;
+mod incomplete_backups;
 mod inspect;
 mod job_sets;
 mod journey;

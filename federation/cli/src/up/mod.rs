@@ -21,6 +21,7 @@ mod files;
 mod front;
 mod identity;
 mod layout;
+mod lost_members;
 mod members;
 mod ports;
 mod resize;
@@ -182,6 +183,7 @@ pub async fn run(args: UpArgs) -> anyhow::Result<Exit> {
     }
     layout.publish_kubeconfig()?;
     start_gateway(&mut children, &layout).await?;
+    lost_members::follow(&layout)?;
     children.publish(true)?;
     announce(&layout, started.elapsed(), &args);
     crate::client::Api::new(&layout.target())?.unpriced().await.iter().for_each(|note| tell(note));
@@ -211,7 +213,8 @@ async fn become_ready(
     if layout.slots.has_changed {
         resize::resize(layout).await?;
     }
-    let expected = if args.demo { demo::expected(&layout.dir, members) } else { members.to_vec() };
+    let mut expected = if args.demo { demo::expected(&layout.dir, members) } else { members.to_vec() };
+    expected.retain(|member| !lost_members::is_lost(&layout.dir, member));
     let ready = async {
         settle::until_leader(layout).await?;
         settle::found(layout).await?;

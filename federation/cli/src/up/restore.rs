@@ -59,6 +59,7 @@ pub fn restore(
             .lay(&RestoreTarget { data_dir, id: i as u64 + 1, founders: founders.clone() })
             .map_err(|error| state(&format!("{error:#}")))?;
     }
+    super::lost_members::mark(backup, dir)?;
     write_by_rename(&id, backup.label.cluster_id.as_bytes(), 0o600)?;
     fs::rename(&unfinished, &replicas)?;
     Ok(fs::File::open(dir)?.sync_all()?)

@@ -90,12 +90,22 @@ pub async fn until_members_ready(layout: &Layout, names: &[String]) -> anyhow::R
     Ok(())
 }
 
+/// Whether the hub answers that all these members are Ready.
+pub async fn are_ready(names: &[String], api: &Api) -> bool {
+    let reply = api.request(Method::GET, CLUSTERS, None).await;
+    let list = reply.and_then(|reply| reply.json());
+    list.is_ok_and(|list| not_ready_in(&list, names).is_empty())
+}
+
 async fn not_ready(names: &[String], api: &Api) -> anyhow::Result<Vec<String>> {
     let reply = api.request(Method::GET, CLUSTERS, None).await?;
     if reply.status == StatusCode::SERVICE_UNAVAILABLE {
         return Ok(vec!["the hub".to_owned()]);
     }
-    let list = reply.json()?;
+    Ok(not_ready_in(&reply.json()?, names))
+}
+
+fn not_ready_in(list: &Value, names: &[String]) -> Vec<String> {
     let is_ready = |cluster: &Value| {
         let conditions = cluster["status"]["conditions"].as_array().map(Vec::as_slice).unwrap_or_default();
         conditions.iter().any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
@@ -106,7 +116,7 @@ async fn not_ready(names: &[String], api: &Api) -> anyhow::Result<Vec<String>> {
         .filter(|item| is_ready(item))
         .filter_map(|item| item["metadata"]["name"].as_str())
         .collect();
-    Ok(names.iter().filter(|name| !ready.contains(&name.as_str())).cloned().collect())
+    names.iter().filter(|name| !ready.contains(&name.as_str())).cloned().collect()
 }
 
 /// Describes why the federation is not ready.

@@ -9,13 +9,15 @@ use std::os::unix::fs::FileExt;
 use bytes::Bytes;
 use muster_core::State;
 use muster_files::{Error, PackKey, ReadPacks, packs_of};
-use muster_model::{ContentDigest, Key, Kind, Object, TreePurpose, kinds};
+use muster_model::{ContentDigest, Key, Kind, kinds};
+
+use crate::store::Contents;
 
 /// The room for names in a label. Readers of all versions refuse a label of 4 KiB.
 const LABEL_BYTES_MAX: usize = 2_000;
 
 /// The packs in a backup's file.
-pub(super) struct Contents<'a> {
+pub(super) struct PacksInFile<'a> {
     pub file: &'a File,
     /// The position of each pack.
     pub packs: BTreeMap<PackKey, Range<u64>>,
@@ -23,11 +25,11 @@ pub(super) struct Contents<'a> {
 
 /// The packs of a root's namespace, for the reader of manifests.
 struct Source<'a> {
-    contents: &'a Contents<'a>,
+    file: &'a PacksInFile<'a>,
     root: &'a PackKey,
 }
 
-impl Contents<'_> {
+impl PacksInFile<'_> {
     /// Returns the trees of which the file has the root, but not all packs. A tree without its root may be in a bucket.
     pub async fn incomplete_trees(&self, state: &State) -> Result<BTreeSet<Key>, Error> {
         let mut incomplete = BTreeSet::new();
@@ -40,7 +42,7 @@ impl Contents<'_> {
     }
 
     async fn has_tree(&self, root: &PackKey) -> Result<bool, Error> {
-        match packs_of(&Source { contents: self, root }, root.digest).await {
+        match packs_of(&Source { file: self, root }, root.digest).await {
             Ok(packs) => Ok(packs.iter().all(|pack| self.packs.contains_key(&root.sibling(pack.digest)))),
             Err(Error::NotFound(_)) => Ok(false),
             Err(error) => Err(error),
@@ -57,9 +59,9 @@ impl Contents<'_> {
 #[tonic::async_trait]
 impl ReadPacks for Source<'_> {
     async fn read(&self, pack: ContentDigest) -> Result<Bytes, Error> {
-        let range = self.contents.packs.get(&self.root.sibling(pack));
+        let range = self.file.packs.get(&self.root.sibling(pack));
         let range = range.ok_or_else(|| Error::NotFound(format!("the backup lacks pack {pack}")))?;
-        self.contents.read(range).map_err(|error| Error::Unavailable(error.to_string()))
+        self.file.read(range).map_err(|error| Error::Unavailable(error.to_string()))
     }
 }
 
@@ -76,7 +78,9 @@ pub(super) fn committed_trees(state: &State) -> BTreeMap<Key, PackKey> {
 
 /// Returns the sorted names by which users know these trees.
 pub(super) fn names(state: &State, trees: &BTreeSet<Key>) -> Vec<String> {
-    let names: BTreeSet<String> = trees.iter().flat_map(|tree| describe(state, tree)).collect();
+    let name =
+        |key: &Key| Some(format!("{} in {}", Contents::of(state, key, state.tree(key)?), key.namespace));
+    let names: BTreeSet<String> = trees.iter().filter_map(name).collect();
     names.into_iter().collect()
 }
 
@@ -92,32 +96,6 @@ pub(super) fn shortened(mut names: Vec<String>) -> Vec<String> {
         names.push(format!("and {} more", rest.len()));
     }
     names
-}
-
-/// Returns one name for each use of a tree.
-fn describe(state: &State, tree: &Key) -> Vec<String> {
-    let namespace = &tree.namespace;
-    if let Some(TreePurpose::Output(output)) = state.tree(tree).map(|tree| &tree.purpose) {
-        return vec![format!("outputs of {namespace}/{} (pod {})", output.job.name, output.pod)];
-    }
-    let digest: Option<ContentDigest> = tree.name.parse().ok();
-    let users = digest.into_iter().flat_map(|digest| state.tree_users(namespace, digest));
-    let names: Vec<String> = users.filter_map(|user| describe_user(state, user)).collect();
-    if names.is_empty() { vec![format!("working folder {namespace}/{}", tree.name)] } else { names }
-}
-
-fn describe_user(state: &State, user: &Object) -> Option<String> {
-    let Key { namespace, name, .. } = &user.key;
-    if user.dataset().is_none() {
-        return user.job().map(|_| format!("working folder of {namespace}/{name}"));
-    }
-    // Each version of a model owns the dataset `MODEL.vNUMBER`.
-    let version =
-        name.rsplit_once(".v").filter(|(model, _)| state.get(&Key::model(namespace, model)).is_some());
-    Some(match version {
-        Some((model, number)) => format!("model {namespace}/{model}@{number}"),
-        None => format!("dataset {namespace}/{name}"),
-    })
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use muster_model::{Kind, kinds};
 use muster_proto::log;
 
 use super::check::Check;
-use super::lacks::{self, Contents};
+use super::lacks::{self, PacksInFile};
 use super::{Label, records, write_state};
 use crate::config::{ControllerConfig, GROUP_FILE, KnownReplicas, STORE_FOLDER};
 use crate::identity::authorities::{AuthoritySet, authority_key, write_sealed};
@@ -93,7 +93,7 @@ impl Backup {
             return Ok(names.clone());
         }
         let packs = records::positions(self.records(self.label.store_bytes)?, self.packs_start)?;
-        let incomplete = Contents { file: &self.file, packs }.incomplete_trees(&self.state).await?;
+        let incomplete = PacksInFile { file: &self.file, packs }.incomplete_trees(&self.state).await?;
         Ok(lacks::names(&self.state, &incomplete))
     }
 

@@ -68,10 +68,10 @@ async fn a_backup_names_lost_files_and_needs_a_client_that_expects_that() {
     assert_eq!(save(&world, &file).await.label.lacks, Some(Vec::new()));
 
     fs::remove_file(pack).unwrap();
-    assert_eq!(save(&world, &file).await.lacks().await.unwrap(), ["dataset default/photos"]);
+    assert_eq!(save(&world, &file).await.lacks().await.unwrap(), ["dataset/photos in default"]);
     let refused = world.get(BACKUP).await;
     assert_eq!(refused.code, 410);
-    assert!(refused.text("/message").contains("would lack dataset default/photos;"), "{refused:?}");
+    assert!(refused.text("/message").contains("would lack dataset/photos in default;"), "{refused:?}");
 }
 
 #[tokio::test]
@@ -85,7 +85,7 @@ async fn damaged_packs_break_a_backup_off_and_the_next_one_names_all_of_them() {
     assert!(axum::body::to_bytes(body, usize::MAX).await.is_err());
 
     let backup = save(&world, &world.folder.path().join("hub.backup")).await;
-    assert_eq!(backup.lacks().await.unwrap(), ["dataset default/one", "dataset default/two"]);
+    assert_eq!(backup.lacks().await.unwrap(), ["dataset/one in default", "dataset/two in default"]);
 }
 
 #[tokio::test]
@@ -108,11 +108,11 @@ async fn a_search_passes_over_newer_backups_that_are_damaged_or_incomplete() {
     let (found, reasons) = search(folder.path(), None, false).await;
     assert_eq!(Path::new(&found.unwrap().name), path("complete.backup"));
     for words in
-        ["empty.backup: it is not a backup", "lacks dataset default/photos", "short.backup: it is cut off"]
+        ["empty.backup: it is not a backup", "lacks dataset/photos in default", "short.backup: it is cut off"]
     {
         assert!(reasons.contains(words), "{reasons}");
     }
-    assert_eq!(search(folder.path(), None, true).await.0.unwrap().lacks, ["dataset default/photos"]);
+    assert_eq!(search(folder.path(), None, true).await.0.unwrap().lacks, ["dataset/photos in default"]);
     let refusal = search(&path("newest.backup.incomplete"), None, false).await.0.err().unwrap();
     assert!(refusal.contains("--allow-incomplete"), "{refusal}");
 }

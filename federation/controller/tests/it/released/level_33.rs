@@ -5,7 +5,6 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use expect_test::expect;
 use muster_controller::backup::{Backup, Label, RestoreTarget};
 use muster_core::State;
 use muster_files::{Manifest, Packs, download};
@@ -91,5 +90,8 @@ async fn files_that_the_release_left_out_of_a_backup_are_named() {
     let file = release.backup_file();
     fs::write(&file, without_packs(&fs::read(&file).unwrap(), &lost)).unwrap();
     let lacks = Backup::read(&file).unwrap().lacks().await.unwrap();
-    expect![[""]].assert_eq(&lacks.join("\n"));
+    assert_eq!(lacks.len(), 4, "{lacks:?}");
+    assert_eq!(lacks[..2], ["dataset/photos in team-c", "model/iris@1 in team-c"]);
+    assert!(lacks[2].starts_with("the outputs of job/train (pod "), "{lacks:?}");
+    assert!(lacks[3].starts_with("the unused folder sha256:"), "{lacks:?}");
 }
