@@ -8,6 +8,8 @@
 FROM rust:1.95-trixie AS build
 WORKDIR /muster
 COPY . .
+# For `muster --version`: --build-arg MUSTER_COMMIT=$(git rev-parse --short=8 HEAD)
+ARG MUSTER_COMMIT
 RUN cargo build --profile dist --locked -p muster
 
 FROM debian:trixie-slim AS pools

@@ -37,6 +37,7 @@ pub fn build(
         .arg("--locked")
         .current_dir(&sources)
         .env("CARGO_TARGET_DIR", &folder)
+        .env("MUSTER_COMMIT", commit)
         .env("CARGO_INCREMENTAL", "0");
     if !cargo.status().context("cannot start cargo")?.success() {
         bail!("{commit} does not build: fix the errors above");

@@ -39,7 +39,8 @@ pub struct Options {
 pub fn run(workspace: &Workspace, options: Options) -> anyhow::Result<ExitCode> {
     let executable = std::path::absolute(options.executable.map_or_else(|| build(workspace), Ok)?)?;
     let banner = output(Command::new(&executable).arg("--version"))?;
-    let version = banner.trim().strip_prefix("muster ").context("--executable: not a build of muster")?;
+    let version = banner.strip_prefix("muster ").and_then(|rest| rest.split_whitespace().next());
+    let version = version.context("--executable: not a build of muster")?;
     let out = std::path::absolute(match options.out {
         Some(out) => out,
         None => workspace.target()?.join("packages"),

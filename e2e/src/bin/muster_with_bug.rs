@@ -3,5 +3,5 @@
 fn main() -> std::process::ExitCode {
     #[cfg(debug_assertions)]
     muster_model::mutants::choose(std::env::var("MUSTER_BUG").ok().as_deref());
-    muster::main()
+    muster::main(None)
 }

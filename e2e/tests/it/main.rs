@@ -63,3 +63,4 @@ mod store;
 mod terminal;
 mod top;
 mod transfers;
+mod version;

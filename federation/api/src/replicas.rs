@@ -39,7 +39,10 @@ pub struct Replica {
     pub feature_level: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// The time of the newest scheduled backup. Only the leader knows it.
+    /// The git commit of the replica's executable, if that knows it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub commit: Option<String>,
+    /// The time of the newest complete scheduled backup. Only the leader knows it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_backup: Option<String>,
     /// The conditions that need an operator, each with its next step.

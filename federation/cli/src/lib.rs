@@ -17,6 +17,7 @@ mod verbs;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use muster_model::level::FEATURE_LEVEL;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
 use crate::exit::Exit;
@@ -70,9 +71,13 @@ pub fn command_line() -> clap::Command {
     Cli::command()
 }
 
-/// Entry point of the executable.
-pub fn main() -> ExitCode {
-    let matches = command_line().try_get_matches().unwrap_or_else(|error| exit::usage(&error));
+/// Entry point of the executable, which was built from this git commit.
+pub fn main(commit: Option<&'static str>) -> ExitCode {
+    if let Some(commit) = commit {
+        muster_controller::set_commit(commit);
+    }
+    let matches =
+        command_line().version(version(commit)).try_get_matches().unwrap_or_else(|error| exit::usage(&error));
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| exit::usage(&error));
     for warning in verbs::idle_flags::warnings(&matches) {
         verbs::screen::warn(&warning);
@@ -98,6 +103,12 @@ pub fn main() -> ExitCode {
         Ok(code) => code,
         Err(error) => exit::report(&error),
     }
+}
+
+/// Returns the text of `--version`. It is leaked, because clap takes only static texts.
+fn version(commit: Option<&str>) -> &'static str {
+    let commit = commit.unwrap_or("unknown");
+    format!("{} (commit {commit}, feature level {FEATURE_LEVEL})", env!("CARGO_PKG_VERSION")).leak()
 }
 
 /// The usual soft limit of 1,024 would be reached before any limit on connections or logs.

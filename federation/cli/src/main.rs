@@ -8,5 +8,7 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    muster::main()
+    // A build from a source archive can name its commit in this variable.
+    let given = option_env!("MUSTER_COMMIT").filter(|commit| !commit.is_empty());
+    muster::main(given.or(muster_commit::commit!()))
 }

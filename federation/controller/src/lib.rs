@@ -21,6 +21,7 @@ pub mod backup;
 mod blocking;
 mod chaos;
 mod clock;
+mod commit;
 pub mod config;
 pub mod history;
 mod hub;
@@ -39,6 +40,7 @@ mod upkeep;
 
 pub use chaos::guard_replica;
 pub use clock::now;
+pub use commit::set_commit;
 pub use config::{StartError, address};
 pub use history::{HistoryConfig, StreamConfig};
 pub use hub::{Archive, Hub, HubError, watch_cache};

@@ -19,7 +19,8 @@ pub struct Arrow {
 
 /// Every package of the workspace. The model is the common language, so that all but `consensus` (bytes in, bytes out)
 /// may speak it. The controller renders the report that `placement` computes, hence that arrow.
-pub const ARROWS: [Arrow; 28] = [
+pub const ARROWS: [Arrow; 29] = [
+    Arrow { from: "muster-commit", to: &[] },
     Arrow { from: "muster-mutant", to: &[] },
     Arrow { from: "muster-model", to: &["muster-mutant"] },
     Arrow { from: "muster-quota", to: &["muster-model"] },
@@ -83,6 +84,7 @@ pub const ARROWS: [Arrow; 28] = [
     Arrow {
         from: "muster",
         to: &[
+            "muster-commit",
             "muster-forecast",
             "muster-traces",
             "muster-model",

@@ -16,6 +16,7 @@ use crate::exit::Exit;
 
 /// Digits of a digest in a table: enough to see a difference.
 const DIGEST_DIGITS: usize = 12;
+const PROGRESS_COLUMNS: [&str; 5] = ["NAME", "ROLE", "APPLIED", "COMMITTED", "DIGEST"];
 
 /// Arguments of `muster replicas`.
 #[derive(Args)]
@@ -41,7 +42,9 @@ pub async fn run(args: ReplicasArgs) -> anyhow::Result<Exit> {
         None => {
             let paint = Paint::stdout();
             let change = answer.change.as_ref().map(|change| format!("{change}\n")).unwrap_or_default();
-            format!("{}\n{change}{}\n{}", headline(&answer), clocks(&answer, paint), table(&answer, paint))
+            let headline =
+                format!("{}; the hub has feature level {}", headline(&answer), answer.feature_level);
+            format!("{headline}\n{change}{}\n{}", clocks(&answer, paint), table_with_versions(&answer, paint))
         }
     };
     screen::print(&text)?;
@@ -75,19 +78,32 @@ fn clocks(answer: &ReplicaList, paint: Paint) -> String {
 
 /// A row for each replica.
 pub fn table(answer: &ReplicaList, paint: Paint) -> String {
-    let index = |index: Option<u64>| index.map_or("-".to_owned(), |index| index.to_string());
+    let rows: Vec<_> = answer.replicas.iter().map(|replica| progress(replica, paint)).collect();
+    grid(&PROGRESS_COLUMNS, &rows)
+}
+
+fn table_with_versions(answer: &ReplicaList, paint: Paint) -> String {
     let row = |replica: &Replica| {
-        let digest = replica.digest.as_deref().unwrap_or("-").chars().take(DIGEST_DIGITS).collect();
-        vec![
-            replica.name.clone(),
-            paint.word(&replica.role),
-            index(replica.applied),
-            index(replica.committed),
-            digest,
-        ]
+        let level = replica.feature_level.map(|level| level.to_string());
+        let versions = [&replica.version, &replica.commit, &level];
+        let mut row = progress(replica, paint);
+        row.extend(versions.map(|cell| screen::harmless(cell.as_deref().unwrap_or("-"))));
+        row
     };
     let rows: Vec<_> = answer.replicas.iter().map(row).collect();
-    grid(&["NAME", "ROLE", "APPLIED", "COMMITTED", "DIGEST"], &rows)
+    grid(&[PROGRESS_COLUMNS.as_slice(), &["VERSION", "COMMIT", "LEVEL"]].concat(), &rows)
+}
+
+fn progress(replica: &Replica, paint: Paint) -> Vec<String> {
+    let index = |index: Option<u64>| index.map_or("-".to_owned(), |index| index.to_string());
+    let digest = replica.digest.as_deref().unwrap_or("-").chars().take(DIGEST_DIGITS).collect();
+    vec![
+        replica.name.clone(),
+        paint.word(&replica.role),
+        index(replica.applied),
+        index(replica.committed),
+        digest,
+    ]
 }
 
 #[cfg(test)]
@@ -101,16 +117,17 @@ mod tests {
     #[test]
     fn replicas_in_a_table() {
         let answer = sample(json!({"leader": "controller-1", "term": 3, "replicas": [
-            {"name": "controller-1", "role": "leader", "applied": 120, "committed": 120, "digest": "0123456789abcdef0123456789abcdef"},
+            {"name": "controller-1", "role": "leader", "applied": 120, "committed": 120, "digest": "0123456789abcdef0123456789abcdef",
+                "version": "0.2.0", "commit": "0a1b2c3d", "featureLevel": 33},
             {"name": "controller-2", "role": "unreachable", "applied": null, "committed": null, "digest": null}]}));
         assert_eq!(headline(&answer), "controller-1 leads in term 3");
         assert_eq!(clocks(&answer, Paint::default()), "");
         expect![[r#"
-            NAME           ROLE          APPLIED   COMMITTED   DIGEST
-            controller-1   leader        120       120         0123456789ab
-            controller-2   unreachable   -         -           -
+            NAME           ROLE          APPLIED   COMMITTED   DIGEST         VERSION   COMMIT     LEVEL
+            controller-1   leader        120       120         0123456789ab   0.2.0     0a1b2c3d   33
+            controller-2   unreachable   -         -           -              -         -          -
         "#]]
-        .assert_eq(&table(&answer, Paint::default()));
+        .assert_eq(&table_with_versions(&answer, Paint::default()));
         let off = sample(
             json!({"replicas": [{"name": "a", "clockOffMs": 2001}, {"name": "b", "clockOffMs": -86_400_000},
             {"name": "c", "clockOffMs": 2000}]}),

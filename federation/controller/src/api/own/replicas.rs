@@ -29,6 +29,7 @@ pub(super) fn own_replica(call: &Call) -> OwnReplica {
         clock_off_ms: call.api.hub.clock_off_ms(),
         feature_level: Some(muster_proto::log::FEATURE_LEVEL),
         version: Some(env!("CARGO_PKG_VERSION").to_owned()),
+        commit: crate::commit::commit().map(str::to_owned),
         last_backup: call.api.hub.meters().backups().and_then(|status| Some(status.newest?.to_string())),
         warnings: super::replica_warnings::of(&call.api),
         ..Replica::default()
