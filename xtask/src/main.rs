@@ -52,6 +52,9 @@ enum Command {
     Kube(program::Arguments),
     /// Build a released version from git and upgrade a running federation from it to this one, process by process
     Upgrade(upgrade::Options),
+    /// Run three replicas for 30 minutes under load and faults, and read all results back; arguments and output are its own
+    #[command(disable_help_flag = true)]
+    Soak(program::Arguments),
     /// Switch on every deliberate bug, and verify that a test or the simulator catches it
     Mutants(mutants::Options),
     /// Run a benchmark by name; arguments, output and exit code are its own
@@ -93,6 +96,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Kube(arguments) => program::run(&workspace, "kube", &arguments),
         Command::Dist(options) => dist::run(&workspace, options),
         Command::Upgrade(options) => upgrade::run(&workspace, &options),
+        Command::Soak(arguments) => program::run(&workspace, "soak", &arguments),
         Command::Mutants(options) => mutants::run(&workspace, &options),
         Command::Bench(arguments) => program::run(&workspace, "bench", &arguments),
         Command::Openapi { swagger, out } => {

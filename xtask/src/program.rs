@@ -1,4 +1,4 @@
-//! `cargo xtask sim`, `bench` and `kube`: build a program that tests or measures the federation, then exec it.
+//! `cargo xtask sim`, `bench`, `soak` and `kube`: build a program that tests or measures the federation, then exec it.
 //!
 //! The build writes to stderr only. The program replaces this process, so that its stdout, exit code and signals are
 //! its own. `--mutant NAME` and `--mutants` use the tests' build, because a release build has no deliberate bugs.
