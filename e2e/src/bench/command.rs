@@ -14,7 +14,7 @@ use super::report::{Report, Sample, Summary, Target};
 use super::{
     admission, against, bulk, console, console_pages, create, disk, echo, failover, finished, idle,
     idle_agent, kube, ledger, list, machine, memory, million, openb, placement, quota, replan, restart_all,
-    scrape, serving, spot, spread, storm, submit, table, throughput, transfer,
+    restore, scrape, serving, spot, spread, storm, submit, table, throughput, transfer,
 };
 
 /// Benchmarks Muster against comparable systems (peers).
@@ -90,6 +90,8 @@ enum Name {
     Failover,
     /// From SIGKILL of all replicas to the first acknowledged write
     RestartAll,
+    /// From `muster restore` to the first new job, with 100,000 jobs and 1 GiB of files
+    Restore,
     /// From POST to the job's own process
     SubmitToRun,
     /// CPU of an agent at rest with 2,000 and 20,000 finished pods
@@ -155,6 +157,7 @@ impl Name {
             Name::Disk => bench("disk", disk::measure, disk::targets),
             Name::Failover => bench("failover", failover::measure, failover::targets),
             Name::RestartAll => bench("restart-all", restart_all::measure, restart_all::targets),
+            Name::Restore => bench("restore", restore::measure, restore::targets),
             Name::SubmitToRun => bench("submit-to-run", submit::measure, submit::targets),
             Name::IdleAgent => bench("idle-agent", idle_agent::measure, idle_agent::targets),
             Name::Finished => bench("finished", finished::measure, |_| Vec::new()),

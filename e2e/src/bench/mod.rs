@@ -46,6 +46,7 @@ mod quota;
 mod replan;
 mod report;
 mod restart_all;
+mod restore;
 mod scrape;
 mod serving;
 mod spot;
