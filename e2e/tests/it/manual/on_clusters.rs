@@ -12,7 +12,7 @@ use crate::sandbox::{self, Network};
 
 const KUBERNETES: &str = "docs/kubernetes.md";
 const INSTALL: &str = "docs/operations/install.md";
-const OUR_IMAGE: (&str, &str) = ("registry.example/muster:0.1.0", MUSTER);
+const OUR_IMAGE: (&str, &str) = ("registry.example/muster:0.2.0", MUSTER);
 
 #[test]
 fn documented_commands_succeed_on_clusters() {
