@@ -68,7 +68,10 @@ fn is_flat(before: u64, after: u64) -> bool {
 
 /// Adds up the blocks below a path, without those below `except`. Files that vanish meanwhile count as empty.
 fn disk_bytes(path: &Path, except: &Path) -> u64 {
-    let Some(metadata) = fs::symlink_metadata(path).ok().filter(|_| path != except) else { return 0 };
+    if path == except {
+        return 0;
+    }
+    let Ok(metadata) = fs::symlink_metadata(path) else { return 0 };
     let mut bytes = metadata.blocks() * 512;
     if metadata.is_dir() {
         let entries = fs::read_dir(path).into_iter().flatten().flatten();

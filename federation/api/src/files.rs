@@ -45,7 +45,7 @@ pub struct OutputOrigin {
     pub details: Option<OriginDetails>,
 }
 
-/// The facts that keep a pod's outputs apart from those of other pods, and that say what they contain.
+/// Identifies the pod that wrote a set of outputs, and describes their contents.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 pub struct OriginDetails {

@@ -148,12 +148,15 @@ impl Client {
         Sign: Future<Output = Result<Url, Error>>,
         Try: Future<Output = Result<T, Error>>,
     {
-        let mut pauses = REFUSAL_PAUSES_MS.into_iter().filter(|_| !mutant!(refused_urls_are_final));
+        let mut pauses = REFUSAL_PAUSES_MS.into_iter();
         let mut url = sign().await?;
         loop {
             let result = send(url).await;
             let is_refused = matches!(result, Err(Error::Refused { status: 400 | 401 | 403, .. }));
-            let Some(pause_ms) = pauses.next().filter(|_| is_refused) else { return result };
+            if !is_refused || mutant!(refused_urls_are_final) {
+                return result;
+            }
+            let Some(pause_ms) = pauses.next() else { return result };
             // The URL comes before the pause, because its start may be in the bucket's future.
             url = sign().await?;
             tokio::time::sleep(Duration::from_millis(pause_ms).min(self.patience / 10)).await;

@@ -44,7 +44,7 @@ pub struct ReportUnstored {
     pub job_uid: Uid,
     /// The attempt of the pod that the count adds, which must be live. `None` if it adds no pod.
     pub epoch: Option<Epoch>,
-    /// The count.
+    /// Replaces the member's earlier count for this job.
     pub unstored: Unstored,
 }
 

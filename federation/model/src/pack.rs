@@ -16,9 +16,9 @@ pub struct PackKey {
 /// A pack in a listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredPack {
-    /// Its name.
+    /// The pack's place in the store.
     pub key: PackKey,
-    /// Its size.
+    /// The stored size.
     pub bytes: u64,
     /// The time of its last write.
     pub written: TimeMs,

@@ -84,7 +84,7 @@ pub struct Output {
     pub details: crate::Added<OutputDetails>,
 }
 
-/// The facts that keep a pod's outputs apart from those of other pods, and that say what they contain.
+/// Identifies the pod that wrote a set of outputs, and describes their contents.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct OutputDetails {
     /// The tree's name after [`Output::name_prefix`]: the pod's own, or that of the earlier outputs which these replace.

@@ -1,4 +1,4 @@
-//! What one replica knows about its copies of the trees, and which of them it must look at next.
+//! Tracks which trees a hub replica has complete copies of, and chooses the next trees to check.
 //!
 //! ```text
 //!  a new tree, a doubt, or the start of a removal --> due --fetch the missing packs--> Finding

@@ -65,7 +65,7 @@ pub async fn run(args: &RestoreArgs) -> anyhow::Result<Exit> {
 /// Restores the folder of `muster up`. Returns the backup, and the command that starts the hub.
 async fn restore_all(args: &RestoreArgs, dir: &Path) -> anyhow::Result<(Found, String)> {
     // For a single file, `up::restore` reports a folder of another federation.
-    let id = fs::read_to_string(dir.join("cluster-id")).ok().filter(|_| !args.source.is_file());
+    let id = if args.source.is_file() { None } else { fs::read_to_string(dir.join("cluster-id")).ok() };
     let found = find(args, id.as_deref().map(str::trim), dir).await?;
     let controllers = args.controllers.parse().expect("clap allows 1, 3 and 5");
     up::restore(&found.backup, dir, controllers, args.secrets_key.as_deref())?;

@@ -65,7 +65,8 @@ impl Backup {
 
     /// Reads an open file, which errors call `name`.
     pub(super) fn of_file(mut file: File, name: &str) -> anyhow::Result<Backup> {
-        let (mut check, mut part) = (Check::default(), vec![0; PART]);
+        let mut check = Check::default();
+        let mut part = vec![0; PART];
         file.rewind().with_context(|| format!("{name}: cannot be read"))?;
         loop {
             let length = file.read(&mut part).with_context(|| format!("{name}: cannot be read"))?;

@@ -10,7 +10,7 @@ use muster_model::{DurationMs, TimeMs};
 pub enum Per {
     /// Hours, such as `2026-01-31T09`.
     Hour(TimeZone),
-    /// Calendar days.
+    /// Calendar days, such as `2026-01-31`.
     Day(TimeZone),
 }
 

@@ -110,7 +110,10 @@ impl<'a> Spending<'a> {
 
     /// Returns the meter's readings at a time and at the end. A pool's overhead is only a part of what its meter reads.
     fn metered(&self, time: TimeMs) -> Option<(i128, i128)> {
-        let Accrual { from, meter } = self.accrual.filter(|_| !mutant!(periods_ignore_prices))?;
+        if mutant!(periods_ignore_prices) {
+            return None;
+        }
+        let Accrual { from, meter } = self.accrual?;
         let all = meter.cost(*from, self.paid.end);
         (all > MicroUsd(0)).then(|| (meter.cost(*from, time).0.into(), all.0.into()))
     }

@@ -1,4 +1,4 @@
-//! Says what a tree holds, in the names that users know.
+//! Names the job, dataset or model that a stored tree belongs to.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -43,7 +43,7 @@ impl Contents {
 
     /// Returns the model and the version that a Dataset belongs to.
     pub fn model_version(dataset: &Object) -> Option<(&str, &str)> {
-        dataset.key.name.rsplit_once(".v").filter(|_| dataset.is_model_version())
+        if dataset.is_model_version() { dataset.key.name.rsplit_once(".v") } else { None }
     }
 
     /// Returns a reference such as `cronjob/nightly`.

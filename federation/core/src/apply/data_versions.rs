@@ -130,7 +130,7 @@ impl Step<'_> {
     /// Returns a dataset, unless it is a model's version, which is immutable.
     fn changeable_dataset(&self, namespace: &str, name: &str) -> Option<&Arc<Dataset>> {
         let object = self.state.get(&Key::new(kinds::DATASET, namespace, name))?;
-        object.dataset().filter(|_| !object.is_model_version())
+        if object.is_model_version() { None } else { object.dataset() }
     }
 
     fn is_read(&self, key: &Key, version: &Dataset) -> bool {

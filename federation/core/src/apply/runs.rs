@@ -147,7 +147,7 @@ impl Step<'_> {
             revision: self.state.revision,
             run,
             gpu_ms,
-            accrual: accrual.filter(|_| is_detailed),
+            accrual: if is_detailed { accrual } else { None },
             chain: [0; 32],
         };
         let booking = ledger::append(&mut self.state.ledger, unlinked);

@@ -169,7 +169,7 @@ impl Step<'_> {
 
     fn take_copy(&mut self, member: &MemberName, held: &HeldCopy) {
         let Some(dataset) = self.state.get(&held.dataset).and_then(|object| object.dataset()) else { return };
-        let (namespace, name) = (&held.dataset.namespace, &held.dataset.name);
+        let Key { namespace, name, .. } = &held.dataset;
         let Some(data) = dataset.version_of(&held.copy).and_then(|version| version.data_use(name)) else {
             return;
         };

@@ -47,9 +47,10 @@ impl Bucket {
 
     /// Returns the object that the URL itself names, under the last part of its name.
     pub async fn own_object(&self) -> Result<Option<BucketObject>, Error> {
-        let Some(name) = self.address.prefix.filename().filter(|_| !self.address.is_folder) else {
+        if self.address.is_folder {
             return Ok(None);
-        };
+        }
+        let Some(name) = self.address.prefix.filename() else { return Ok(None) };
         let key: &str = self.address.prefix.as_ref();
         // A key is listed before all others that start with it.
         let page = self.page(key, PaginatedListOptions { max_keys: Some(1), ..Default::default() }).await?;

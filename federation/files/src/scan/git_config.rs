@@ -1,4 +1,4 @@
-//! Reads the few settings of git that decide what it ignores. The format is that of git-config(1).
+//! Reads the git settings that affect ignore rules. git-config(1) defines the format.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -64,7 +64,8 @@ impl Reader<'_> {
                 line = rest;
             }
             let (key, value) = line.split_once('=').unwrap_or((line, "true"));
-            let (key, value) = (key.trim().to_lowercase(), unquoted(value));
+            let key = key.trim().to_lowercase();
+            let value = unquoted(value);
             match (section.to_lowercase().as_str(), key.as_str()) {
                 ("core", "excludesfile") => {
                     self.config.excludes_file = (!value.is_empty()).then(|| self.expanded(&value));

@@ -59,7 +59,8 @@ fn parse(bytes: &[u8], hash_bytes: usize) -> Option<Index<'_>> {
     let mut link = None;
     // The file ends with a checksum.
     while input.0.len() > hash_bytes {
-        let (kind, size) = (input.take(4)?, input.number(4)?);
+        let kind = input.take(4)?;
+        let size = input.number(4)?;
         let extension = input.take(size as usize)?;
         link = link.or((kind == b"link").then_some(extension));
     }

@@ -75,9 +75,13 @@ impl Ignores {
         if self.own == Verdict::Send && folder.join(".git").exists() {
             let repository = Repository::open(folder, environment, warnings);
             self.git.clear();
-            let private_lists = repository.exclude_files.clone();
+            let private_lists = if mutant!(private_excludes_are_sent) {
+                Vec::new()
+            } else {
+                repository.exclude_files.clone()
+            };
             self.repository = Some(Rc::new(repository));
-            for file in private_lists.iter().filter(|_| !mutant!(private_excludes_are_sent)) {
+            for file in &private_lists {
                 self.read_gitignore(folder, file, warnings);
             }
         }
@@ -99,7 +103,7 @@ impl Ignores {
         }
         let is_ignored =
             self.own == Verdict::SearchIgnored || is_matched(&self.git, path, is_folder) == Some(true);
-        let repository = self.repository.as_ref().filter(|_| !mutant!(tracked_files_are_ignored));
+        let repository = if mutant!(tracked_files_are_ignored) { None } else { self.repository.as_ref() };
         if !is_ignored || repository.is_some_and(|repository| repository.tracks(path)) {
             return Verdict::Send;
         }

@@ -99,7 +99,8 @@ impl Walk<'_> {
             let ignores = parent.ignores.as_ref().map(|ignores| ignores.below(verdict));
             self.pending.push(Visit { name: name.clone(), path, ignores, trail });
         }
-        let (seconds, nanoseconds) = (seen.mtime(), seen.mtime_nsec() as u32);
+        let seconds = seen.mtime();
+        let nanoseconds = seen.mtime_nsec() as u32;
         let entry = Entry { name, mode: seen.mode() & 0o777, seconds, nanoseconds, content };
         let list = if verdict == Verdict::Send { &mut self.scan.found } else { &mut self.searched };
         list.push(Found { entry, inode: (seen.dev(), seen.ino()), linked });

@@ -44,7 +44,7 @@ impl PastJob {
         self.submission.is_some()
     }
 
-    /// Rebuilds the spec of a job whose request is not recorded from what it got, in pods of at most `node_gpu_milli`.
+    /// Estimates an unrecorded spec from the job's resources, split into pods of at most `node_gpu_milli`.
     pub fn rebuilt_spec(&self, node_gpu_milli: u64, class: Option<Arc<str>>) -> Option<JobSpec> {
         let submission = self.submission.as_ref()?;
         let pods = submission.requests.gpu_milli.div_ceil(node_gpu_milli.max(1000));

@@ -1,4 +1,4 @@
-//! Plays a game day's faults on a copy of the running jobs, to see whom the real planner preempts for the stopped ones.
+//! Predicts a game day's preemptions: it applies the faults to a copy of the state, and plans the stopped jobs again.
 //!
 //! No time passes in the copy: pods stop and start at once, and no job completes.
 

@@ -233,9 +233,11 @@ impl NeededData {
     }
 
     fn no_copy(&self) -> Rejected {
-        match self.carried().filter(|_| self.successor.is_some()) {
-            Some(data) => Rejected::Data(DataProblem::NoEarlierCopy(Box::new(data))),
-            None => Rejected::NoCopy {
+        match self.carried() {
+            Some(data) if self.successor.is_some() => {
+                Rejected::Data(DataProblem::NoEarlierCopy(Box::new(data)))
+            }
+            _ => Rejected::NoCopy {
                 dataset: Arc::clone(&self.name),
                 version: Arc::clone(&self.dataset.spec.version),
             },

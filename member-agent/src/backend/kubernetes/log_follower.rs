@@ -37,7 +37,7 @@ const LONGEST: Duration = Duration::from_secs(3600);
 /// How long the first stream may go on after the second has ended.
 const DRAIN: Duration = Duration::from_secs(2);
 
-/// What a container does, as far as its log is concerned.
+/// The states of a container that decide whether its log can still grow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
     Running {

@@ -54,7 +54,8 @@ pub async fn answer(call: &Call) -> Answered {
     let draft = Draft::new(&call.api.uploads.store, call.api.cluster_id, query.history == Some(true)).await;
     let draft = draft.map_err(|error| refusal::unavailable(&format!("{error:#}")))?;
     // A client that does not know the label's `lacks` would take the file for complete.
-    if let Some(losses) = draft.label.losses().filter(|_| query.incomplete != Some(true)) {
+    let accepts_losses = query.incomplete == Some(true);
+    if !accepts_losses && let Some(losses) = draft.label.losses() {
         let message = format!(
             "the backup would lack {losses}; send these files again, remove them, or use a newer `muster backup`"
         );

@@ -191,7 +191,8 @@ impl Export {
         let mut rebuilt = 0;
         let mut partial = 0;
         for ((key, uid), Recorded { job, class, request }) in std::mem::take(&mut self.jobs) {
-            let spec = match self.request_of(&key, uid, &request).filter(|_| job.is_replayable()) {
+            let request = if job.is_replayable() { self.request_of(&key, uid, &request) } else { None };
+            let spec = match request {
                 Some(request) => {
                     let resolved = Resolved::of(&request, &key.namespace, today);
                     partial += usize::from(resolved.is_partial);

@@ -89,7 +89,8 @@ fn source_of(request: &ImportRequest) -> Result<BucketSource, Status> {
         }
         None => None,
     };
-    let (url, secret) = (request.url.as_str().into(), request.secret.as_str().into());
+    let url = request.url.as_str().into();
+    let secret = request.secret.as_str().into();
     Ok(BucketSource { url, secret, place, is_object: Added(false) })
 }
 

@@ -235,7 +235,8 @@ async fn a_logout_ends_its_session_and_no_other() {
     let (_, user) = token(&world).await;
     let first = log_in(&world, user).await;
     let with_times = |opened_ms: u64| resealed(&world, &first, "/openedMs", json!(opened_ms));
-    let (of_release, other) = (with_times(0), with_times(1));
+    let of_release = with_times(0);
+    let other = with_times(1);
     let watch = with(&first).uri(format!("{JOBS}?watch=true")).body(axum::body::Body::empty());
     let stream = world.router.clone().oneshot(watch.unwrap()).await.unwrap();
     assert_eq!(stream.status(), 200);

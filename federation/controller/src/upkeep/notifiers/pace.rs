@@ -62,7 +62,7 @@ impl Pace {
 impl Turn<'_> {
     /// Ends the turn after an answer, which may have asked for a pause.
     pub fn end(mut self, asked: Option<Duration>) {
-        let asked = asked.filter(|_| !mutant!(retry_after_is_ignored)).unwrap_or_default();
+        let asked = if mutant!(retry_after_is_ignored) { Duration::ZERO } else { asked.unwrap_or_default() };
         *self.next = Instant::now() + asked.clamp(self.gap, ASKED_MAX);
     }
 }
@@ -80,7 +80,9 @@ mod tests {
         let paces = Paces::default();
         let slack = |path| paces.of(&url(path), NotifierFormat::Slack);
         let json = paces.of(&url("a"), NotifierFormat::Json);
-        let (first, second, other) = (slack("a"), slack("a"), slack("b"));
+        let first = slack("a");
+        let second = slack("a");
+        let other = slack("b");
         let began = Instant::now();
         let mut seconds = Vec::new();
         for pace in [&first, &other, &json, &json, &second, &first] {

@@ -128,7 +128,10 @@ impl Line {
         let first = post(signatures.next()).await?;
         let may_be_signature =
             matches!(first.status().as_u16(), 400 | 401 | 403 | 500) && retry_after(&first).is_none();
-        let Some(other) = signatures.next().filter(|_| may_be_signature) else { return Ok(first) };
+        if !may_be_signature {
+            return Ok(first);
+        }
+        let Some(other) = signatures.next() else { return Ok(first) };
         let second = post(Some(other)).await?;
         // A receiver that follows the standard refuses the second form, which must not hide a passing failure.
         let is_refused = matches!(outcome(second.status()), Err(Failure::Final(_)));

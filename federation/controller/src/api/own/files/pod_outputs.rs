@@ -1,4 +1,4 @@
-//! What a member says about its pods' outputs: their origin, and those that it could not store. Apply checks its right.
+//! Converts a member's reports of stored and unstored outputs to commands. Apply checks that the member ran the pod.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

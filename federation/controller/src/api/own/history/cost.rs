@@ -188,7 +188,7 @@ fn open_rows(
     let mut table = Table::new(question);
     for mut cost in state.open_costs(now).filter(|cost| shows(&cost.run.job.namespace)) {
         cost.run.gpu_use = totals_so_far(fleet, &cost.run).map(Box::new);
-        let owner = state.get(&cost.owner.key).filter(|_| question.needs_labels());
+        let owner = if question.needs_labels() { state.get(&cost.owner.key) } else { None };
         let labels = owner.map(|owner| Payer::new(Arc::clone(owner), state).labels()).unwrap_or_default();
         table.add(&Spending::open(&cost, now, question.until), &labels);
         if table.has_too_many_periods() {
