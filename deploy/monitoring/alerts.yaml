@@ -130,7 +130,7 @@ groups:
     labels: {severity: info}
     annotations:
       summary: "No {{ $labels.model }} of {{ $labels.member }} has samples, so none is reclaimed."
-      runbook: "Check the cluster's GPU exporter; docs/gpu-use.md lists the causes."
+      runbook: "Check the cluster's GPU exporter; docs/run/gpu-use.md lists the causes."
   - alert: MusterTransfersFail
     expr: sum(increase(muster_transfers_finished_total{result="failed"}[30m])) > 2
     labels: {severity: warning}

@@ -15,7 +15,7 @@ const FILES: [(&str, &str); 5] = [
     ("packaging/systemd/muster-agent.service", "lib/systemd/system/muster-agent.service"),
     ("packaging/systemd/muster-controller.service", "lib/systemd/system/muster-controller.service"),
     ("packaging/systemd/muster.conf", "lib/sysusers.d/muster.conf"),
-    ("docs/operations/packages.md", "share/doc/muster/packages.md"),
+    ("docs/operate/packages.md", "share/doc/muster/packages.md"),
     ("LICENSE", "share/doc/muster/copyright"),
 ];
 const COMPLETIONS: [(&str, &str); 3] = [

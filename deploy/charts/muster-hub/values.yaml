@@ -23,7 +23,7 @@ storage: 10Gi
 # None: the cluster's default. A new EKS cluster has no default.
 storageClass: ""
 
-# The file store's settings, as in docs/operations/store.md. A bucket's credentials come from `serviceAccount`, `env` or `envFrom`.
+# The file store's settings, as in docs/operate/store.md. A bucket's credentials come from `serviceAccount`, `env` or `envFrom`.
 store: {}
 #  bucket: s3://BUCKET/PREFIX
 #  regions: [aws/us-east-1]

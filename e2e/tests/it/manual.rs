@@ -19,7 +19,7 @@ fn pages() -> Vec<String> {
     let mut find = Command::new("find");
     find.args(["README.md", "docs", "terraform", "-name", "*.md", "-not", "-path", "docs/decisions/*"]);
     let found = String::from_utf8(find.current_dir(checkout()).output().unwrap().stdout).unwrap();
-    assert!(found.contains("docs/tutorial.md"));
+    assert!(found.contains("docs/start/tutorial.md"));
     found.lines().map(str::to_owned).collect()
 }
 

@@ -97,7 +97,7 @@ async fn a_job_and_then_its_member_are_declared_lost_at_a_terminal() {
     let member = runs_of(&federation, "other").await.remove(0).cluster;
     let _frozen = Frozen::freeze(&federation, &member);
     shell.wait_for("admin", "muster get job other", "Unknown").await;
-    shell.write("block", &block("docs/placement.md", "muster declare-lost", &[("berlin", &member)]));
+    shell.write("block", &block("docs/run/placement.md", "muster declare-lost", &[("berlin", &member)]));
     // `script` provides the terminal at which both questions are answered.
     shell.ok("admin", "printf 'y\\ny\\n' | script -qec 'bash -e block' /dev/null", "declared lost").await;
     for name in ["train", "other"] {

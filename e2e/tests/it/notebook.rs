@@ -34,7 +34,7 @@ struct Link {
 
 impl Notebook {
     fn open(hub: &Federation, muster: &Kubectl) -> Notebook {
-        let documented = manual::block("docs/notebooks.md", "muster notebook", &[]);
+        let documented = manual::block("docs/run/notebooks.md", "muster notebook", &[]);
         let mut command = muster.command(&documented.split(' ').skip(1).collect::<Vec<_>>());
         let setup = format!("export HOME={} PATH={}:$PATH", hub.dir.display(), jupyter_folder(hub));
         command.args(["-n", "cv", "--port", "0", "--setup", &setup]).env("USER", "Ada");

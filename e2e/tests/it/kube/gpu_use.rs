@@ -57,7 +57,7 @@ async fn idle_jobs_on_real_clusters_are_seen_and_suspended() {
     let (dcgm, amd) =
         tokio::join!(Exporter::start(&world, first, DCGM), Exporter::start(&world, second, AMD));
     until_problem(&world, "let it get pods/proxy in gpu-operator").await;
-    let grant = block("docs/gpu-use.md", "muster-gpu-use", &[("kubectl --context gpu-oregon ", "")]);
+    let grant = block("docs/run/gpu-use.md", "muster-gpu-use", &[("kubectl --context gpu-oregon ", "")]);
     for cluster in [first, second] {
         for line in grant.lines() {
             world.on(cluster, &Vec::from_iter(line.split(' '))).await;

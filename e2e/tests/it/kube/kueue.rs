@@ -54,7 +54,8 @@ async fn the_queues_can_be_imported(world: &World) {
 
     let shell = Terminal::new(&world.federation).await.expect("kubectl is there");
     let both = format!("admin:{}", world.clusters[0].file("kubeconfig").display());
-    let import = block("docs/queues.md", "muster import kueue", &[("gpu-oregon", &world.clusters[0].name)]);
+    let import =
+        block("docs/operate/queues.md", "muster import kueue", &[("gpu-oregon", &world.clusters[0].name)]);
     let applied = shell.ok(&both, &import, "").await;
     for setting in ["nominalQuota: 150m", "parentName: all", "value: 7", "timeout: 7m"] {
         shell.ok("admin", "cat queues.yaml", setting).await;

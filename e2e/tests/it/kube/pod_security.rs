@@ -23,8 +23,11 @@ pub async fn labels_reach_the_cluster(world: &World) {
     assert_eq!(there["metadata"]["labels"][ENFORCE], "restricted");
 
     // With the right from the manual, the agent follows a change. A root pod could not start otherwise.
-    let grant =
-        block("docs/isolation.md", "muster-labels", &[("kubectl --context gpu-oregon -n cv", "-n confined")]);
+    let grant = block(
+        "docs/operate/isolation.md",
+        "muster-labels",
+        &[("kubectl --context gpu-oregon -n cv", "-n confined")],
+    );
     for line in grant.lines() {
         world.on(cluster, &Vec::from_iter(line.split(' '))).await;
     }

@@ -10,8 +10,8 @@ use super::script::PRELUDE;
 use crate::kube::IMAGE;
 use crate::sandbox::{self, Network};
 
-const KUBERNETES: &str = "docs/kubernetes.md";
-const INSTALL: &str = "docs/operations/install.md";
+const KUBERNETES: &str = "docs/operate/kubernetes.md";
+const INSTALL: &str = "docs/operate/install.md";
 const OUR_IMAGE: (&str, &str) = ("registry.example/muster:0.2.0", MUSTER);
 
 #[test]

@@ -27,7 +27,7 @@ done
 mount -t proc proc fs/proc
 install "$here/systemctl" "$here/inside.sh" fs/bin
 sed -n -e 's/^$ export /export /p' -e '/^cat > job.yaml/,/^muster logs/p' "$CHECKOUT/README.md" > fs/srv/readme.sh
-sed -n '/^```sh/,/^```$/{/^```/!p}' "$CHECKOUT/docs/operations/packages.md" > fs/srv/units.sh
+sed -n '/^```sh/,/^```$/{/^```/!p}' "$CHECKOUT/docs/operate/packages.md" > fs/srv/units.sh
 env -i HOME=/srv PATH=/usr/bin:/bin "$(type -P chroot)" fs inside.sh
 
 # The archive has the same units, and systemd accepts each of their lines.

@@ -36,7 +36,7 @@ async fn id_tokens_survive_an_outage_and_follow_key_rotation() {
         .ok("admin", "kubectl create namespace cv; muster user add x --token --context muster-2 > sso", "")
         .await;
     let names = [("https://id.example.com", &*issuer), ("--audience muster", "--audience hub")];
-    shell.ok("admin", &block("docs/access.md", "muster auth oidc set", &names), "").await;
+    shell.ok("admin", &block("docs/operate/access.md", "muster auth oidc set", &names), "").await;
     let by_email = format!("kubectl --token {}", provider("login hub").await);
     shell.wait_for("sso", &format!("{by_email} auth can-i create jobs -n cv"), "yes").await;
     shell.ok("sso", &format!("{by_email} auth whoami"), "ada@example.com").await;
@@ -81,7 +81,7 @@ async fn muster_signs_in_through_a_plugin(shell: &Terminal, token: &str) {
     let credential =
         json!({"apiVersion": "client.authentication.k8s.io/v1", "kind": "ExecCredential", "status": status});
     shell.write("kubelogin", &format!("#!/bin/sh\necho '{credential}'\n"));
-    let steps = block("docs/access.md", "kubelogin", &[]);
+    let steps = block("docs/operate/access.md", "kubelogin", &[]);
     shell.ok("plugin", &format!("chmod +x kubelogin; cp sso plugin; {steps}"), "oidc:ada").await;
 }
 

@@ -177,7 +177,7 @@ async fn the_initial_administrator_is_replaced(shell: &Terminal) {
     ] {
         shell.refused("ada", line, "muster user recover").await;
     }
-    let recover = block("docs/access.md", "muster user recover", &[("DIR", "hub")]);
+    let recover = block("docs/operate/access.md", "muster user recover", &[("DIR", "hub")]);
     shell.ok("rescue.kubeconfig", &format!("{recover}; muster user enable muster-admin"), "enabled").await;
     shell.ok("admin", "muster get namespaces", "speech").await;
 }

@@ -29,10 +29,10 @@ fn page(muster: Command) -> String {
         "# Commands\n\n\
          <!-- Generated from the commands' help by `{REGENERATE}`. -->\n\n\
          This page lists every command of `muster`. `--help` after a command prints the same text, and the page on the\n\
-         [hub](../operations/hub.md#exit-codes) explains the exit codes.\n\n\
+         [hub](../operate/hub.md#exit-codes) explains the exit codes.\n\n\
          {}\n\
          ## Hub flags\n\n\
-         Commands that talk to a hub take these flags. [Access](../access.md#credentials) describes the credentials.\n\n\
+         Commands that talk to a hub take these flags. [Access](../operate/access.md#credentials) describes the credentials.\n\n\
          {TABLE_HEAD}{hub_flags}",
         index(&muster)
     );

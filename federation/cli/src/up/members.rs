@@ -25,7 +25,7 @@ struct MembersFile {
     members: Vec<MemberEntry>,
 }
 
-/// One member, as docs/operations/hub.md describes it.
+/// One member, as docs/operate/hub.md describes it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct MemberEntry {

@@ -181,7 +181,7 @@ fn items(value: &Value) -> &[Value] {
 fn tables(answer: &Value, paint: Paint) -> String {
     let pools = items(&answer["items"]);
     if pools.is_empty() {
-        return "no burst pools; create one with `muster apply -f`: see docs/burst.md\n".to_owned();
+        return "no burst pools; create one with `muster apply -f`: see docs/operate/burst.md\n".to_owned();
     }
     let rows: Vec<_> = pools.iter().map(|pool| pool_row(pool, paint)).collect();
     let mut out = grid(&["POOL", "MODULE", "MEMBERS", "READY", "CAP/H", "COST"], &rows);

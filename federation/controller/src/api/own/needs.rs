@@ -1,4 +1,4 @@
-//! The right that each of Muster's own endpoints needs. `docs/access.md` has the same table for users.
+//! The right that each of Muster's own endpoints needs. `docs/operate/access.md` has the same table for users.
 
 use muster_api::routes;
 use muster_kubeapi::access::Action;
