@@ -42,7 +42,7 @@ enum Command {
     Scripts,
     /// Build all tests and the programs that they start
     Build,
-    /// Everything CI runs; the last line is `N passed, M failed`
+    /// The checks and tests of CI, or all with `--full`; the last line is `N passed, M failed`
     Test(test::Options),
     /// Run the seeded simulator; arguments, output and exit code are its own
     #[command(disable_help_flag = true)]

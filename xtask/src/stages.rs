@@ -1,9 +1,12 @@
 //! The stages of `cargo xtask test`. A new stage is one line.
 //!
 //! ```text
-//!  build --+-- unit --- e2e --+-- kube-1 --- bench       tests with deadlines
-//!  tools --+-- add-ons -------+-- kube-2 --- manual
-//!          +-- check, mutants, sim, ...                 use the time that these leave
+//!  build --+-- unit --- e2e --+-- cluster --- kube-1* --- bench    tests with deadlines
+//!  tools --+-- kubernetes ----+-- kube-2* --- manual*
+//!          +-- add-ons* ------+
+//!          +-- check, mutants*, sim, ...                           use the time that these leave
+//!
+//!  * only with `--full`
 //! ```
 //!
 //! In a command, `cargo` is the toolchain's, `xtask` is this program, and `nextest` runs tests of the stage `build` by a
@@ -22,43 +25,50 @@ pub struct Stage {
     pub command: &'static str,
 }
 
-/// The budget of a whole run.
-pub const TOTAL_MINUTES: u64 = 45;
+/// The budget of the run of CI.
+pub const CI_MINUTES: u64 = 35;
+/// The budget of a run with `--full`.
+pub const FULL_MINUTES: u64 = 60;
 /// The stage that all runs need.
 pub const BUILD: &str = "build";
 /// The stages of `--quick`.
 pub const QUICK: [&str; 3] = ["tidy", BUILD, "unit"];
+/// The stages that only `--full` runs. Suites with large outside programs belong here.
+pub const FULL_ONLY: [&str; 5] = ["add-ons", "kube-1", "kube-2", "manual", "mutants"];
 
 /// Each stage with those that it follows, its niceness, its budget and its command.
 #[rustfmt::skip]
-pub static STAGES: [Stage; 20] = [
-    stage("tidy",     &[],                  0,  2, "xtask tidy"),
-    stage(BUILD,      &[],                  0, 18, "xtask build"),
-    stage("tools",    &[],                  5, 20, TOOLS),
-    stage("add-ons",  &["tools"],          10, 22, ADD_ONS),
-    stage("unit",     &[BUILD],             0,  3, "nextest --profile unit"),
-    stage("e2e",      &["unit", "tools"],   0, 11, "nextest --profile e2e"),
-    stage("kube-1",   &["e2e", "add-ons"],  0, 17, "kube -- nextest --profile kube-1"),
-    stage("kube-2",   &["e2e", "add-ons"],  0, 16, "kube -- nextest --profile kube-2"),
-    stage("manual",   &["kube-2"],          0,  4, "kube -- nextest --profile manual"),
-    stage("bench",    &["kube-1"],          0,  2, "bench all --smoke"),
-    stage("scripts",  &[BUILD],            15,  5, "xtask scripts"),
-    stage("console",  &[],                  5,  5, "federation/console/run check"),
-    stage("plant",    &[BUILD],            15,  5, "xtask tidy --plant"),
-    stage("check",    &[BUILD],            15, 45, "xtask check"),
-    stage("examples", &["check"],          15,  2, "cargo test --doc --workspace --locked --quiet"),
-    stage("mutants",  &[BUILD],             0, 45, "xtask mutants --no-build"),
-    stage("sim",      &[BUILD],            19, 36, "sim --seeds 200"),
-    stage("spread",   &["sim"],            19,  7, "sim --scenario spread-jobs --seeds 20"),
-    stage("queues",   &["spread"],         19,  2, "sim --scenario queues --seeds 20"),
-    stage("stories",  &["queues"],         19,  2, "sim --scenario all --seeds 60"),
+pub static STAGES: [Stage; 22] = [
+    stage("tidy",       &[],                      0,  2, "xtask tidy"),
+    stage(BUILD,        &[],                      0, 18, "xtask build"),
+    stage("tools",      &[],                      5, 20, TOOLS),
+    stage("kubernetes", &["tools"],              10,  8, KUBERNETES),
+    stage("add-ons",    &["kubernetes"],         10, 18, ADD_ONS),
+    stage("unit",       &[BUILD],                 0,  3, "nextest --profile unit"),
+    stage("e2e",        &["unit", "tools"],       0, 14, "nextest --profile e2e"),
+    stage("cluster",    &["e2e", "kubernetes"],   0,  5, "kube --no-add-ons -- nextest --profile cluster"),
+    stage("kube-1",     &["cluster", "add-ons"],  0, 14, "kube -- nextest --profile kube-1"),
+    stage("kube-2",     &["e2e", "add-ons"],      0, 16, "kube -- nextest --profile kube-2"),
+    stage("manual",     &["kube-2"],              0,  4, "kube -- nextest --profile manual"),
+    stage("bench",      &["e2e", "kube-1"],       0,  2, "bench all --smoke"),
+    stage("scripts",    &[BUILD],                15,  5, "xtask scripts"),
+    stage("console",    &[],                      5,  5, "federation/console/run check"),
+    stage("plant",      &[BUILD],                15,  5, "xtask tidy --plant"),
+    stage("check",      &[BUILD],                15, 35, "xtask check"),
+    stage("examples",   &["check"],              15,  2, "cargo test --doc --workspace --locked --quiet"),
+    stage("mutants",    &[BUILD],                 0, 45, "xtask mutants --no-build"),
+    stage("sim",        &[BUILD],                19, 30, "sim --seeds 200"),
+    stage("spread",     &["sim"],                19,  7, "sim --scenario spread-jobs --seeds 20"),
+    stage("queues",     &["spread"],             19,  2, "sim --scenario queues --seeds 20"),
+    stage("stories",    &["queues"],             19,  2, "sim --scenario all --seeds 60"),
 ];
 
 /// Installs the programs that the stage `e2e` uses. A test would install its own, but within its time limit.
 const TOOLS: &str = "e2e/kube/build --cache kubectl-1.34 kubectl-1.32 helm moto python-client sdks stern k9s clients ec2-metadata-mock kubectl-kueue seaweedfs";
 /// Installs the parts of real clusters.
-const ADD_ONS: &str = "e2e/kube/build --cache kube-apiserver kube-controller-manager kube-scheduler kubelet etcd coredns dra-driver \
-    jobset trainer training-operator lws kuberay kueue ray";
+const KUBERNETES: &str = "e2e/kube/build --cache kube-apiserver kube-controller-manager kube-scheduler kubelet etcd coredns dra-driver";
+/// Installs the controllers that tests compare with, and Ray.
+const ADD_ONS: &str = "e2e/kube/build --cache jobset trainer training-operator lws kuberay kueue ray";
 
 const fn stage(
     name: &'static str,

@@ -1,4 +1,4 @@
-//! `cargo xtask test`: everything CI runs, and one line of totals at the very end.
+//! `cargo xtask test`: the stages of CI, or all with `--full`, and one line of totals at the very end.
 //!
 //! Stages run side by side, each as soon as the stages that it follows have ended. A failing stage does not stop the
 //! others, so that one run shows everything that is wrong. Only a failed build does.
@@ -25,28 +25,38 @@ pub struct Options {
     /// Run only the stages needed during development
     #[arg(long, conflicts_with = "stage")]
     quick: bool,
+    /// Also run the stages that CI leaves out: all tests on real clusters, and the deliberate bugs
+    #[arg(long, conflicts_with_all = ["stage", "quick"])]
+    full: bool,
     /// Run only this stage, after the build; may be repeated
     #[arg(long, value_name = "NAME", value_parser = PossibleValuesParser::new(STAGES.iter().map(|stage| stage.name)))]
     stage: Vec<String>,
+}
+
+impl Options {
+    fn includes(&self, stage: &str) -> bool {
+        if !self.stage.is_empty() {
+            return stage == BUILD || self.stage.iter().any(|name| name == stage);
+        }
+        if self.quick {
+            return stages::QUICK.contains(&stage);
+        }
+        self.full || !stages::FULL_ONLY.contains(&stage)
+    }
 }
 
 /// Runs the chosen stages.
 pub fn run(workspace: &Workspace, options: &Options) -> anyhow::Result<ExitCode> {
     let began = Instant::now();
     let outcomes = run_all(workspace, chosen(options))?;
-    print!("{}", summary::render(&outcomes, began.elapsed()));
+    let budget_minutes = if options.full { stages::FULL_MINUTES } else { stages::CI_MINUTES };
+    print!("{}", summary::render(&outcomes, began.elapsed(), budget_minutes));
     let has_failed = outcomes.iter().any(|outcome| outcome.totals.failed > 0);
     Ok(if has_failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
 fn chosen(options: &Options) -> Vec<&'static Stage> {
-    let is_chosen = |stage: &&Stage| {
-        if options.stage.is_empty() {
-            return !options.quick || stages::QUICK.contains(&stage.name);
-        }
-        stage.name == BUILD || options.stage.iter().any(|name| name == stage.name)
-    };
-    STAGES.iter().filter(is_chosen).collect()
+    STAGES.iter().filter(|stage| options.includes(stage.name)).collect()
 }
 
 /// The stages that have not ended yet.
@@ -119,7 +129,8 @@ mod tests {
     }
 
     fn schedule_of(names: &[&str]) -> Schedule {
-        let options = Options { quick: false, stage: names.iter().map(ToString::to_string).collect() };
+        let stage = names.iter().map(ToString::to_string).collect();
+        let options = Options { quick: false, full: names.is_empty(), stage };
         Schedule { waiting: chosen(&options), running: Vec::new() }
     }
 
@@ -135,6 +146,13 @@ mod tests {
             start_all(&mut schedule);
         }
         assert_eq!(ended.len(), STAGES.len());
+    }
+
+    #[test]
+    fn ci_leaves_out_exactly_the_stages_of_a_full_run() {
+        let ci = Options { quick: false, full: false, stage: Vec::new() };
+        let left_out = STAGES.iter().map(|stage| stage.name).filter(|name| !ci.includes(name));
+        assert_eq!(left_out.collect::<Vec<_>>(), stages::FULL_ONLY);
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::totals::Totals;
-use crate::stages::{Stage, TOTAL_MINUTES};
+use crate::stages::Stage;
 
 /// Lines of a failed stage that are repeated at the end, because the start of a long CI log may be cut off.
 const REPEATED_LINES: usize = 40;
@@ -27,7 +27,7 @@ impl Outcome {
 }
 
 /// Returns the ends of failed stages, each stage's time against its budget, and the totals as the last line.
-pub fn render(outcomes: &[Outcome], took: Duration) -> String {
+pub fn render(outcomes: &[Outcome], took: Duration, budget_minutes: u64) -> String {
     let mut outcomes: Vec<&Outcome> = outcomes.iter().collect();
     outcomes.sort_by_key(|outcome| outcome.start);
     let mut lines = Vec::new();
@@ -47,7 +47,7 @@ pub fn render(outcomes: &[Outcome], took: Duration) -> String {
             outcome.totals,
         ));
     }
-    lines.push(row(&Row { name: "all", budget_minutes: TOTAL_MINUTES, start: Duration::ZERO, took }, totals));
+    lines.push(row(&Row { name: "all", budget_minutes, start: Duration::ZERO, took }, totals));
     lines.push(format!("\n{} passed, {} failed\n", totals.passed, totals.failed));
     lines.join("\n")
 }
@@ -105,6 +105,6 @@ all          0:00  12:37   45:00     12  2 FAILED
 
 10 passed, 2 failed
 ";
-        assert_eq!(render(&outcomes, Duration::from_secs(757)), expected);
+        assert_eq!(render(&outcomes, Duration::from_secs(757), 45), expected);
     }
 }
