@@ -7,6 +7,7 @@ pub mod client;
 mod controller;
 pub mod exit;
 mod guard;
+mod help;
 mod install;
 mod manual;
 mod notices;
@@ -35,11 +36,11 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Run a federation on this machine: a real hub and members, simulating only the GPUs you do not have
+    /// Run a real hub and members on this machine, simulating only the GPUs you do not have
     Up(up::UpArgs),
     /// Run one replica of the hub
     Controller(controller::ControllerArgs),
-    /// Print the manifests of a hub inside of a Kubernetes cluster, for `kubectl apply -f -`
+    /// Print the manifests of a hub in a Kubernetes cluster, for `kubectl apply -f -`
     Install(install::InstallArgs),
     /// Run the agent of one member cluster
     Agent(Box<agent::AgentCommand>),
@@ -68,7 +69,7 @@ enum Command {
 
 /// Describes all subcommands and flags.
 pub fn command_line() -> clap::Command {
-    Cli::command()
+    help::with_groups(Cli::command())
 }
 
 /// Entry point of the executable, which was built from this git commit.

@@ -4,6 +4,8 @@ use std::path::Path;
 
 use clap::{Arg, Command};
 
+use crate::help::GROUPS;
+
 const PAGE: &str = "docs/reference/commands.md";
 const REGENERATE: &str = "MUSTER_BLESS=1 cargo test --workspace --lib command_reference";
 const TABLE_HEAD: &str = "| Argument | Meaning |\n|---|---|\n";
@@ -25,18 +27,19 @@ fn page(muster: Command) -> String {
     let status = muster.find_subcommand("status").unwrap();
     let hub_flags: String =
         status.get_arguments().filter(|argument| is_hub_flag(argument)).map(row).collect();
+    let groups = GROUPS.iter().map(|group| index(group.heading, group.subcommands(&muster)));
+    let groups = groups.collect::<Vec<String>>().join("\n");
     let mut page = format!(
         "# Commands\n\n\
          <!-- Generated from the commands' help by `{REGENERATE}`. -->\n\n\
          This page lists every command of `muster`. `--help` after a command prints the same text, and the page on the\n\
          [hub](../operate/hub.md#exit-codes) explains the exit codes.\n\n\
-         {}\n\
+         {groups}\n\
          ## Hub flags\n\n\
          Commands that talk to a hub take these flags. [Access](../operate/access.md#credentials) describes the credentials.\n\n\
-         {TABLE_HEAD}{hub_flags}",
-        index(&muster)
+         {TABLE_HEAD}{hub_flags}"
     );
-    for command in subcommands(&muster) {
+    for command in GROUPS.iter().flat_map(|group| group.subcommands(&muster)) {
         page += &section(command, "##");
     }
     page
@@ -58,7 +61,7 @@ fn section(command: &Command, heading: &str) -> String {
         text += &format!("\n```text\n{}\n```\n", notes.to_string().trim_end());
     }
     if command.has_subcommands() {
-        text += &format!("\n{}", index(command));
+        text += &format!("\n{}", index("Command", subcommands(command)));
     }
     for subcommand in subcommands(command) {
         text += &section(subcommand, "###");
@@ -66,10 +69,10 @@ fn section(command: &Command, heading: &str) -> String {
     text
 }
 
-/// A table that links to the sections of the subcommands.
-fn index(command: &Command) -> String {
-    let mut table = "| Command | Purpose |\n|---|---|\n".to_owned();
-    for subcommand in subcommands(command) {
+/// Returns a table that links to the sections of the commands.
+fn index<'a>(heading: &str, commands: impl Iterator<Item = &'a Command>) -> String {
+    let mut table = format!("| {heading} | Purpose |\n|---|---|\n");
+    for subcommand in commands {
         let anchor = name(subcommand).replace(' ', "-");
         let about = prose(&subcommand.get_about().unwrap().to_string());
         table += &format!("| [`{}`](#{anchor}) | {} |\n", subcommand.get_name(), cell(&about));

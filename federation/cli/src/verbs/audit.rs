@@ -41,7 +41,7 @@ pub struct AuditArgs {
 
 #[derive(Subcommand)]
 enum AuditCommand {
-    /// Read the audit chain and the ledger of every replica and check each link
+    /// Read the audit chain and the ledger of every hub replica and check each link
     #[command(
         after_help = "Exit code: 0 if every replica has all records unchanged; 1 if one is damaged or was not checked."
     )]

@@ -27,7 +27,7 @@ pub struct CaArgs {
 
 #[derive(Subcommand)]
 enum CaVerb {
-    /// Show the trusted authorities, and the replicas and members that a rotation waits for
+    /// Show the trusted authorities, and the hub replicas and members that a rotation waits for
     Status(StatusArgs),
     /// Replace the authority: trust a new one, reissue all certificates, then drop the old one
     Rotate(RotateArgs),

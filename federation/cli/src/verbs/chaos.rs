@@ -47,9 +47,9 @@ enum ChaosVerb {
     Drain(InjectArgs),
     /// Disconnect a member's agent from the hub; its jobs keep running
     Partition(InjectArgs),
-    /// Kill a member's agent or a replica, and keep it down
+    /// Kill a member's agent or a hub replica, and keep it down
     Kill(InjectArgs),
-    /// Pause a member's agent or a replica
+    /// Pause a member's agent or a hub replica
     Pause(InjectArgs),
     /// Disconnect the agent of a Kubernetes cluster from its API server; its jobs keep running
     Outage(InjectArgs),
@@ -59,9 +59,9 @@ enum ChaosVerb {
     NodeKill(NodeArgs),
     /// Kill a pod on a Kubernetes cluster, and another one each 10 s
     PodKill(NodeArgs),
-    /// Let nothing pass between an agent or replica and the hub, without closing a connection
+    /// Let nothing pass between an agent or hub replica and the hub, without closing a connection
     Silence(LinkArgs),
-    /// Delay the traffic between an agent or replica and the hub
+    /// Delay the traffic between an agent or hub replica and the hub
     Delay {
         /// Added time in each direction, such as 200ms
         #[arg(long, value_name = "DURATION")]
@@ -69,7 +69,7 @@ enum ChaosVerb {
         #[command(flatten)]
         link: LinkArgs,
     },
-    /// Limit the traffic between an agent or replica and the hub
+    /// Limit the traffic between an agent or hub replica and the hub
     Bandwidth {
         /// Bytes per second in each direction, such as 64Ki
         #[arg(long, value_name = "BYTES")]
@@ -77,7 +77,7 @@ enum ChaosVerb {
         #[command(flatten)]
         link: LinkArgs,
     },
-    /// Slow down the writes to an agent's journal or a replica's log
+    /// Slow down the writes to an agent's journal or a hub replica's log
     SlowDisk {
         /// Added time for each write, such as 200ms
         #[arg(long, value_name = "DURATION")]
@@ -85,7 +85,7 @@ enum ChaosVerb {
         #[command(flatten)]
         fault: InjectArgs,
     },
-    /// Refuse the writes to an agent's journal or a replica's log
+    /// Refuse the writes to an agent's journal or a hub replica's log
     FullDisk(InjectArgs),
     /// Make one GPU of a member unhealthy, and kill the pod that uses it
     GpuFailure(NodeArgs),
@@ -93,7 +93,7 @@ enum ChaosVerb {
     SpotNotice(NodeArgs),
     /// Close Nodes and kill their pods; without --node, the whole member also falls silent
     ZoneLoss(NodeArgs),
-    /// Make the file store unreachable for an agent or replica
+    /// Make the file store unreachable for an agent or hub replica
     StoreOutage(InjectArgs),
     /// Show the faults of the last day
     List(ListArgs),
@@ -107,7 +107,7 @@ enum ChaosVerb {
 
 #[derive(Args)]
 struct InjectArgs {
-    /// A member or replica; member/NAME or replica/NAME where both have the name
+    /// A member or hub replica; member/NAME or replica/NAME where both have the name
     #[arg(value_name = "MEMBER|REPLICA")]
     target: String,
     /// Maximum duration of the fault, such as 60s

@@ -59,7 +59,7 @@ pub struct GatewayArgs {
     /// Time for which known callers are served while the hub is away; revocations wait that long
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = parse_duration)]
     hub_grace: Duration,
-    /// Time for which a request waits for a ready replica
+    /// Time for which a request waits for a ready serving replica
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration)]
     replica_wait: Duration,
     /// Time without progress of a request or its answer after which the connection is closed

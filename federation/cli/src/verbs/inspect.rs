@@ -21,12 +21,12 @@ pub struct InspectArgs {
 
 #[derive(Subcommand)]
 enum InspectVerb {
-    /// Read the log of a stopped replica: its files, position, last entries, and any corruption
+    /// Read the log of a stopped hub replica: its files, position, last entries, and any corruption
     #[command(
         after_help = "Exit code: 0 if a replica would start from it, 1 if it would refuse it, 73 if it cannot be read."
     )]
     Log(LogArgs),
-    /// Read the newest snapshot of a replica, or a backup, and check its objects against its digest
+    /// Read the newest snapshot of a hub replica, or a backup, and check its objects against its digest
     #[command(
         after_help = "Exit code: 0 if it is intact, 1 if a backup lacks files, 73 if it is damaged or cannot be read."
     )]
@@ -35,7 +35,7 @@ enum InspectVerb {
 
 #[derive(Args)]
 struct LogArgs {
-    /// The replica's data folder (`dataDir` in up.json)
+    /// The hub replica's data folder (`dataDir` in up.json)
     folder: PathBuf,
     /// Number of last entries to show
     #[arg(long, default_value_t = 10)]
@@ -47,7 +47,7 @@ struct LogArgs {
 
 #[derive(Args)]
 struct SnapshotArgs {
-    /// The replica's data folder (`dataDir` in up.json), or a file from `muster backup`
+    /// The hub replica's data folder (`dataDir` in up.json), or a file from `muster backup`
     folder: PathBuf,
     /// Print as JSON or YAML
     #[arg(short, long, value_enum)]

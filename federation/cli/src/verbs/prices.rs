@@ -90,7 +90,7 @@ struct ImportArgs {
     /// Refuse prices that differ from the last good one by more than this factor
     #[arg(long, value_name = "TIMES", default_value = "3")]
     max_jump: String,
-    /// The GPU models that OpenCost's default.json prices
+    /// The GPU types that OpenCost's default.json prices
     #[arg(long, value_name = "MODEL,...", value_delimiter = ',')]
     gpu_model: Vec<String>,
     /// The id of a zone in your account, as us-east-1a=use1-az2; the book remembers it

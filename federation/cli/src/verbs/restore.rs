@@ -26,7 +26,7 @@ pub struct RestoreArgs {
     /// Number of replicas; pass the same number to `muster up`
     #[arg(long, value_name = "1|3|5", default_value = "3", value_parser = ["1", "3", "5"], conflicts_with = "config")]
     controllers: String,
-    /// The configuration of one replica (`muster controller --config`): restore all of them before you start the first
+    /// The configuration of one hub replica (`muster controller --config`): restore all of them before you start the first
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Name of that replica [default: from the configuration]

@@ -1,6 +1,7 @@
 //! `muster run`: submits a command as a Job, prints its log, fetches its outputs and returns its exit code.
 
 pub mod gpus;
+mod headings;
 mod indexes;
 mod manifest;
 pub mod metrics;
@@ -57,7 +58,7 @@ pub struct RunArgs {
     #[command(flatten)]
     job: JobArgs,
     /// Fetch the files in $MUSTER_OUTPUT to this folder; with --dry-run, json and yaml mean -o
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", help_heading = headings::FILES)]
     output: Option<PathBuf>,
     /// Print the job's name and return at once
     #[arg(short, long, conflicts_with = "stdin")]

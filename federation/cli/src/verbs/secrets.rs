@@ -26,7 +26,7 @@ pub struct SecretsArgs {
 
 #[derive(Subcommand)]
 enum SecretsVerb {
-    /// Add a new random key to a key file; distribute the file to every replica, then rotate
+    /// Add a new random key to a key file; distribute the file to every hub replica, then rotate
     AddKey(AddKeyArgs),
     /// Show the keys, how many objects each seals, and which keys may be removed
     Status(StatusArgs),

@@ -18,7 +18,7 @@ pub struct UpgradeArgs {
 
 #[derive(Subcommand)]
 enum UpgradeVerb {
-    /// Show whether all replicas run the new version, and when its features are enabled
+    /// Show whether all hub replicas run the new version, and when its features are enabled
     Status(UpgradeVerbArgs),
     /// Enable the new version's features; no replica can be downgraded afterwards
     Finish(UpgradeVerbArgs),

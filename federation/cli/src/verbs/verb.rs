@@ -64,7 +64,7 @@ pub enum Verb {
     Top(top::TopArgs),
     /// List idle jobs and what their reclaim would save; postpone it, or resume a job
     Idle(idle::IdleArgs),
-    /// List Services with their replicas, traffic and cost
+    /// List Services with their serving replicas, traffic and cost
     Services(services::ServicesArgs),
     /// Run a gateway: one address for the Services of all members
     Gateway(gateway::GatewayArgs),
@@ -92,7 +92,7 @@ pub enum Verb {
     Backup(backup::BackupArgs),
     /// Make a new hub from a backup
     Restore(restore::RestoreArgs),
-    /// Read the folder of a replica that is down, or a backup
+    /// Read the folder of a hub replica that is down, or a backup
     Inspect(inspect::InspectArgs),
     /// Show hub, members and queue on one screen
     Status(status::StatusArgs),

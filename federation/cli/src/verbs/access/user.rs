@@ -37,7 +37,7 @@ enum UserCommand {
     Disable(NameArgs),
     /// Accept a disabled user's credentials again
     Enable(NameArgs),
-    /// Print a kubeconfig with all rights for one hour, using a replica's data folder
+    /// Print a kubeconfig with all rights for one hour, using a hub replica's data folder
     Recover(RecoverArgs),
 }
 

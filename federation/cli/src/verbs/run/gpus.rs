@@ -33,7 +33,7 @@ pub struct Gpus {
 }
 
 impl Gpus {
-    /// Parses `N`, `MODEL` or `MODEL:N`.
+    /// Parses `N`, `TYPE` or `TYPE:N`.
     pub fn parse(text: &str) -> Result<Gpus, &'static str> {
         if let Ok(count) = text.parse() {
             return Ok(Gpus { model: None, count });
@@ -44,7 +44,7 @@ impl Gpus {
             Ok(count @ 1..) if is_name && words(model).next().is_some() => {
                 Ok(Gpus { model: Some(model.to_owned()), count })
             }
-            _ => Err("write a number, a model, or both, as in 8, H100 or A100:8"),
+            _ => Err("write a number, a GPU type, or both, as in 8, H100 or A100:8"),
         }
     }
 

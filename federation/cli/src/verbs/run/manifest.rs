@@ -9,6 +9,7 @@ use muster_model::{JobFiles, ModelUse};
 use serde_json::{Value, json};
 
 use super::gpus::Gpus;
+use super::headings::{FILES, PLACE, PODS, RESOURCES};
 use super::indexes::SWEEP_ANNOTATION;
 use super::options::{HubFacts, OptionArgs};
 use super::shell::{CONTAINER, KEEPER, Session};
@@ -30,19 +31,19 @@ pub struct JobArgs {
     pub pod: PodArgs,
     /// Run a gang of N pods, with the variables of torchrun
     #[arg(long, value_name = "N", conflicts_with = "many")]
-    #[arg(value_parser = value_parser!(u32).range(1..=i64::from(PODS_MAX)))]
+    #[arg(value_parser = value_parser!(u32).range(1..=i64::from(PODS_MAX)), help_heading = PODS)]
     nodes: Option<u32>,
     /// Run N independent pods, with JOB_COMPLETION_INDEX from 0 to N-1
-    #[arg(long, value_name = "N", value_parser = array_size)]
+    #[arg(long, value_name = "N", value_parser = array_size, help_heading = PODS)]
     array: Option<u32>,
     /// Run one pod per combination of values, such as lr=0.1,0.01 or seed=1..5; may be repeated
-    #[arg(long, value_name = "NAME=VALUES", value_parser = Axis::parse)]
+    #[arg(long, value_name = "NAME=VALUES", value_parser = Axis::parse, help_heading = PODS)]
     sweep: Vec<Axis>,
     /// Run at most N pods at once [default: as many as fit]
-    #[arg(long, value_name = "N", requires = "many", value_parser = value_parser!(u32).range(1..))]
+    #[arg(long, value_name = "N", requires = "many", value_parser = value_parser!(u32).range(1..), help_heading = PODS)]
     parallelism: Option<u32>,
     /// Retry each failed pod, or a whole gang, up to N times
-    #[arg(long, value_name = "N", default_value_t = 0)]
+    #[arg(long, value_name = "N", default_value_t = 0, help_heading = PODS)]
     retries: u16,
     /// Connect standard input; the job ends with this command. Without COMMAND, run a shell
     #[arg(short = 'i', long, conflicts_with_all = ["many", "nodes", "retries"])]
@@ -59,36 +60,36 @@ pub struct JobArgs {
 #[derive(Args)]
 pub struct PodArgs {
     /// GPUs per pod, such as 8, H100 or A100:8; with 0, each pod requests one CPU
-    #[arg(long, value_name = "[MODEL:]N", default_value = "1", value_parser = Gpus::parse)]
+    #[arg(long, value_name = "[TYPE:]N", default_value = "1", value_parser = Gpus::parse, help_heading = RESOURCES)]
     pub gpus: Gpus,
     /// CPUs that each pod requests, such as 8 or 0.5
-    #[arg(long, value_name = "N", value_parser = cpus)]
+    #[arg(long, value_name = "N", value_parser = cpus, help_heading = RESOURCES)]
     cpus: Option<String>,
     /// Memory that each pod requests, such as 64Gi
-    #[arg(long, value_name = "SIZE", value_parser = memory)]
+    #[arg(long, value_name = "SIZE", value_parser = memory, help_heading = RESOURCES)]
     memory: Option<String>,
     /// Container image [default: busybox]
-    #[arg(long)]
+    #[arg(long, help_heading = FILES)]
     pub image: Option<String>,
     /// Send this folder, without .git and what git ignores or .musterignore excludes, and run in a copy of it
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", help_heading = FILES)]
     workdir: Option<String>,
     /// Shell script that runs before the command, such as 'pip install -r requirements.txt'
-    #[arg(long, value_name = "SCRIPT")]
+    #[arg(long, value_name = "SCRIPT", help_heading = FILES)]
     setup: Option<String>,
     /// Model that the job reads, at $MUSTER_MODEL_NAME or at PATH; may be repeated
-    #[arg(long, value_name = "NAME@ALIAS[:PATH]")]
+    #[arg(long, value_name = "NAME@ALIAS[:PATH]", help_heading = FILES)]
     model: Vec<String>,
     /// Environment variable; may be repeated
-    #[arg(short, long, value_name = "NAME=VALUE", value_parser = variable)]
+    #[arg(short, long, value_name = "NAME=VALUE", value_parser = variable, help_heading = FILES)]
     env: Vec<(String, String)>,
     #[command(flatten)]
     pub options: OptionArgs,
     /// LocalQueue to wait in [default: the one named default, if any]
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", help_heading = PLACE)]
     queue: Option<String>,
     /// WorkloadPriorityClass of the job
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", help_heading = PLACE)]
     priority: Option<String>,
 }
 

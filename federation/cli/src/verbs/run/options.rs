@@ -10,6 +10,7 @@ use muster_model::MicroUsd;
 use serde_json::{Map, Value, json};
 
 use super::gpus::Gpus;
+use super::headings::{FILES, PLACE};
 use crate::client::Api;
 use crate::exit::Failure;
 use crate::verbs::logs::parse_duration;
@@ -25,29 +26,29 @@ const REGION_LABEL: &str = "topology.kubernetes.io/region";
 #[derive(Args)]
 pub struct OptionArgs {
     /// Dataset that the job reads; may be repeated
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", help_heading = FILES)]
     data: Vec<String>,
     /// Run only in this region, such as us-east-1 or aws/us-east-1; may be repeated
-    #[arg(long, value_name = "REGION", value_delimiter = ',', value_parser = Region::parse)]
+    #[arg(long, value_name = "REGION", value_delimiter = ',', value_parser = Region::parse, help_heading = PLACE)]
     region: Vec<Region>,
     /// Use of spot machines; without a value, require [default: prefer]
     #[arg(long, value_name = "USE", num_args = 0..=1, default_missing_value = "require")]
-    #[arg(value_parser = ["never", "prefer", "require"])]
+    #[arg(value_parser = ["never", "prefer", "require"], help_heading = PLACE)]
     spot: Option<String>,
     /// Highest price of all pods together, in USD per hour
-    #[arg(long, value_name = "USD", value_parser = amount)]
+    #[arg(long, value_name = "USD", value_parser = amount, help_heading = PLACE)]
     max_hourly_cost: Option<String>,
     /// Time limit of each pod, such as 90m or 12h; also the duration that is priced
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, help_heading = PLACE)]
     pub time: Option<Duration>,
     /// Time by which the job must be done, such as 2030-01-31T08:00:00Z, or 18h from now
-    #[arg(long, value_name = "TIME", value_parser = deadline)]
+    #[arg(long, value_name = "TIME", value_parser = deadline, help_heading = PLACE)]
     deadline: Option<Timestamp>,
     /// Time between two checkpoints of the program, such as 10m
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, help_heading = FILES)]
     checkpoint_every: Option<Duration>,
     /// Bucket or shared folder for checkpoints [default: the namespace's muster.sh/checkpoint-path]
-    #[arg(long, value_name = "URL", requires = "checkpoint_every")]
+    #[arg(long, value_name = "URL", requires = "checkpoint_every", help_heading = FILES)]
     checkpoint_path: Option<String>,
 }
 
