@@ -73,6 +73,7 @@ async fn stored_files_outlive_the_leader_and_its_packs_and_are_in_a_backup() {
     let data_dir = |name: &str| PathBuf::from(federation.process(name)["dataDir"].as_str().unwrap());
 
     muster(&federation, folder, "dataset add corpus corpus").await;
+    refused(&federation, folder, "store -n absent", r#"namespaces "absent" not found"#).await;
     let replicas = federation.names("controller");
     let mut held: Vec<Vec<String>> = replicas.iter().map(|name| packs_in(&data_dir(name))).collect();
     held.sort_by_key(Vec::len);

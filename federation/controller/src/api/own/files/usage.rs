@@ -9,12 +9,13 @@ use muster_api::store::{Deletion, StoreItem, StoreQuery, StoreUse};
 use muster_core::State;
 use muster_files::Pack;
 use muster_kubeapi::access::Action;
-use muster_model::{Key, Object, Tree, TreePurpose, kinds};
+use muster_model::{Key, Object, Rejection, Tree, TreePurpose, kinds};
 use muster_store::trees;
 
 use crate::api::http::call::Call;
 use crate::api::http::proxy_out::at_leader;
 use crate::api::http::query;
+use crate::api::http::refusal;
 use crate::api::http::respond::{self, Answered};
 use crate::api::storage::caller::{Caller, StoreCall};
 use crate::blocking;
@@ -39,6 +40,9 @@ pub async fn list(call: &Call, namespace: &str) -> Answered {
     }
     let store_call = StoreCall::begin(&call.api.uploads, Caller::User(call), namespace).await?;
     let state = &*store_call.state;
+    if state.get(&Key::namespace(namespace)).is_none() {
+        return Err(refusal::of_apply(&Rejection::NamespaceMissing(namespace.into())));
+    }
     let room = &store_call.uploads.room;
     let measured = Box::pin(room.measure(state, namespace)).await.map_err(status_of)?;
     let unreadable: BTreeSet<Key> =
