@@ -39,6 +39,7 @@ mod rights;
 mod second_node;
 mod told;
 mod travel;
+mod unstored;
 mod verdicts;
 
 use std::time::Duration;

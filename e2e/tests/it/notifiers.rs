@@ -10,7 +10,7 @@ use axum::response::{IntoResponse, Redirect, Response};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use http::{HeaderMap, StatusCode, Uri};
-use muster_e2e::local::{Federation, Frozen, until_within};
+use muster_e2e::local::{Federation, Frozen, Options, until_within};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
@@ -132,6 +132,29 @@ async fn chosen_events_reach_allowed_webhooks() {
     for post in receiver.posts("/hooks/team") {
         assert_eq!(post.json()["object"]["namespace"], "vision", "{post:?}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn refused_outputs_reach_a_webhook() {
+    let (receiver, base) = Receiver::start().await;
+    let folder = tempfile::tempdir().unwrap();
+    let store = folder.path().join("store.json");
+    std::fs::write(&store, r#"{"namespaceMib": 1}"#).unwrap();
+    let args = vec!["--controllers=1".to_owned(), format!("--store-config={}", store.display())];
+    let env = vec![("MUSTER_NOTIFIER_URLS".to_owned(), format!("{base}/hooks"))];
+    let federation = Federation::start(&Options { args, env, ..Options::steady() });
+    let Some(shell) = Terminal::new(&federation).await else { return };
+    shell.wait_for("admin", "muster upgrade finish && echo finished", "finished").await;
+    let key = format!("kubectl create secret generic key --from-literal 'signingKey={KEY}'");
+    shell.ok("admin", &key, "").await;
+    let spec = json!({"url": format!("{base}/hooks/files"), "secretName": "key", "events": ["Outputs"]});
+    apply(&shell, "default", &own_kind("Notifier", "files", &spec)).await;
+
+    let run = "muster run --name big -- sh -c 'head -c 2000000 /dev/urandom > $MUSTER_OUTPUT/weights'";
+    shell.refused("admin", run, "not all of its outputs").await;
+    let post = receiver.wait_for("files", "OutputsNotStored").await;
+    assert_eq!(post.json()["object"]["name"], "big");
+    assert!(post.body.contains("store.namespaceMib"), "{post:?}");
 }
 
 async fn apply(shell: &Terminal, namespace: &str, object: &Value) {

@@ -20,6 +20,8 @@ pub(super) async fn all(world: &World) {
     world.on(cluster, &["create", "-f", &file.to_string_lossy()]).await;
     let _volume = world.at_end(cluster, &["delete", "pv", "disk", "--wait=false"]);
     let _claim = world.at_end(cluster, &["delete", "pvc", "web", "-n", "team", "--wait=false"]);
+    // The namespace exists only if an earlier test ran a job on this cluster.
+    world.on(cluster, &["create", "namespace", "team"]).await;
     world
         .on(cluster, &["create", "pdb", "theirs", "-n", "team", "--selector=a=b", "--min-available=1"])
         .await;
