@@ -116,6 +116,8 @@ enum Name {
     Kube,
     /// Files to and from an S3 server, beside rclone, and the hub while its store is saturated. Not part of `all`
     Transfer,
+    /// Uploads before and during the background verification of packs
+    Verify,
     /// Idle reclaim: its delay, healthy jobs that it spares, a replay of duty cycles, and the leader's CPU at 16,000 GPUs
     Idle,
     /// Time of a scrape with 16,000 GPUs and 200,000 jobs
@@ -170,6 +172,7 @@ impl Name {
             Name::Spot => bench("spot", spot::measure, spot::targets),
             Name::Kube => bench("kube", kube::measure, kube::targets),
             Name::Transfer => bench("transfer", transfer::measure, transfer::targets),
+            Name::Verify => bench("verify", super::verify::measure, super::verify::targets),
             Name::Idle => bench("idle", idle::measure, idle::targets),
             Name::Scrape => bench("scrape", scrape::measure, scrape::targets),
             Name::Forecast => bench("forecast", super::forecast::measure, super::forecast::targets),

@@ -59,6 +59,7 @@ mod table;
 mod throughput;
 mod transfer;
 mod trials;
+mod verify;
 
 pub use command::main;
 pub use endpoint::{Endpoint, JSON};

@@ -16,6 +16,7 @@ use super::{bodies, load, progress};
 use crate::local::{Federation, Options, muster_exe};
 
 const CASE: &str = "100,000 jobs and 1 GiB of files";
+const SMOKE_CASE: &str = "50 jobs and 1 MiB of files";
 const TO_FIRST_JOB: &str = "until a new job has run";
 
 pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
@@ -35,10 +36,10 @@ pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
 
         let start = Instant::now();
         restore(&state)?;
-        samples.push(sample("the command", start));
+        samples.push(sample(context, "the command", start));
         federation = Federation::start(&options);
         time_client(&federation, &muster_exe(), &["run", "--", "true"])?;
-        samples.push(sample(TO_FIRST_JOB, start));
+        samples.push(sample(context, TO_FIRST_JOB, start));
     }
     Ok(samples)
 }
@@ -66,6 +67,7 @@ fn restore(state: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn sample(metric: &str, start: Instant) -> Sample {
-    Sample::new(Role::Muster, CASE, metric, "s", start.elapsed().as_secs_f64())
+fn sample(context: &Context, metric: &str, start: Instant) -> Sample {
+    let case = context.amount(CASE, SMOKE_CASE);
+    Sample::new(Role::Muster, case, metric, "s", start.elapsed().as_secs_f64())
 }

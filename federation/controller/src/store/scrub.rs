@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use super::handle::Store;
 
-/// The rate of the verification. A store of the default size takes 14 hours, and transfers do not notice it.
+/// The rate of the verification. A store of the default size takes 14 hours. `bench verify` measures its cost.
 const BYTES_PER_SECOND: u32 = 2 << 20;
 /// The least that a pack counts towards that rate, because each read costs a seek.
 const PACK_BYTES_MIN: u32 = 64 << 10;
