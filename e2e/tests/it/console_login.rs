@@ -11,7 +11,7 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use crate::manual::block;
 use crate::terminal::{PATIENCE, Terminal};
 
-const MANUAL: &str = "docs/run/console-login.md";
+const MANUAL: &str = "docs/run/console.md";
 const SESSION: &str = "/muster/v1/session";
 const CODES: &str = "/muster/v1/logincodes";
 const JOBS: &str = "/muster/v1/jobs";

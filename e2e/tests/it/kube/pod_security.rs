@@ -24,7 +24,7 @@ pub async fn labels_reach_the_cluster(world: &World) {
 
     // With the right from the manual, the agent follows a change. A root pod could not start otherwise.
     let grant = block(
-        "docs/operate/isolation.md",
+        "docs/operate/access.md",
         "muster-labels",
         &[("kubectl --context gpu-oregon -n cv", "-n confined")],
     );

@@ -171,10 +171,10 @@ async fn a_wrong_policy_is_refused_with_its_field() {
 #[tokio::test]
 async fn the_manuals_policy_refuses_only_foreign_images_and_large_jobs_without_a_deadline() {
     let world = upgraded().await;
-    let page =
-        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operate/policies.md"))
-            .unwrap();
-    let example = page.split("```yaml\n").nth(1).unwrap().split("```").next().unwrap();
+    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operate/access.md"))
+        .unwrap();
+    let mut examples = page.split("```").filter_map(|block| block.strip_prefix("yaml\n"));
+    let example = examples.find(|block| block.contains("kind: ValidatingAdmissionPolicy")).unwrap();
     for (path, document) in [POLICIES, BINDINGS].into_iter().zip(example.split("---\n")) {
         let created = post_yaml(&world, path, document).await;
         assert_eq!(created.code, 201, "{created:?}");

@@ -15,7 +15,7 @@ const NESTED_LOOPS_MAX: usize = 3;
 const REGEX_MAX_BYTES: usize = 64 << 10;
 /// The parser recurses once per operator of a chain such as `1+1+1`. Only the touched pages take memory.
 const PARSER_STACK_BYTES: usize = 128 << 20;
-const SUBSET: &str = "docs/operate/policies.md lists the supported CEL";
+const SUBSET: &str = "docs/reference/api.md lists the supported CEL";
 
 /// A compiled expression.
 #[derive(Debug)]
