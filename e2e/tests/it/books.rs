@@ -113,15 +113,15 @@ async fn a_period_has_its_part_of_a_run_under_the_labels_of_its_pods() {
     federation.create(&jobs_path(), &server).await;
     let paid = |report: &Value| rows(report).get("grant").copied().unwrap_or(0);
     let part = async |period: &str| paid(&cost(&federation, &format!("label:payer&{period}")).await);
-    let border = until("a first cost", || async {
-        let report = cost(&federation, "label:payer").await;
-        (paid(&report) > 0).then(|| report["until"].as_str().unwrap().to_owned())
+    // A report's `until` has whole seconds, so the first ones can lie before the run's start.
+    let (border, while_live) = until("a cost before a border", || async {
+        let border = cost(&federation, "label:payer").await["until"].as_str().unwrap().to_owned();
+        let before = part(&format!("until={border}")).await;
+        (before > 0).then_some((border, before))
     })
     .await;
     let earlier = format!("until={border}");
     let later = format!("since={border}");
-    let while_live = part(&earlier).await;
-    assert!(while_live > 0);
     until("a cost after the border", || async { (part(&later).await > 0).then_some(()) }).await;
 
     suspend(&federation, "server").await;

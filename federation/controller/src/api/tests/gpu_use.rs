@@ -2,46 +2,12 @@
 
 use muster_core::State;
 use muster_leader::SessionId;
-use muster_model::{
-    AttemptUse, CapacityChange, Command, DurationMs, Epoch, FileSupport, GpuModel, GpuSource, GpuUse,
-    Incarnation, Key, MemberName, NodeLabels, NodeShape, Notices, PodRoom, Quiet, Resources, UseReport,
-    UseTotals,
-};
+use muster_model::{AttemptUse, DurationMs, Epoch, GpuUse, Key, Quiet, UseReport, UseTotals};
 use serde_json::{Value, json};
 
 use super::storms;
 use super::world::{PATIENCE, World, job};
 use crate::clock::monotonic;
-
-/// Adds a ready member with one GPU.
-async fn add_member(world: &World) -> MemberName {
-    storms::join_one(world, 0).await;
-    let member = storms::name(0);
-    let allocatable = Resources { gpu_milli: 1000, cpu_milli: 8000, memory_bytes: 1 << 34 };
-    let shape =
-        NodeShape { gpu_model: Some(GpuModel::new("A100")), allocatable, nodes: 1, pods: PodRoom::default() };
-    let capacity = CapacityChange {
-        member: member.clone(),
-        incarnation: Incarnation { folder: 1, boot: 1 },
-        shapes: vec![shape],
-        agent_version: "".into(),
-        agent_level: 0,
-        gpu_source: GpuSource::Simulated,
-        can_fence: true,
-        fence_refusal: "".into(),
-        node_labels: NodeLabels::default(),
-        trouble: "".into(),
-        data_refusal: "".into(),
-        file_support: FileSupport::default(),
-        notices: Notices::default(),
-    };
-    for command in
-        [Command::ChangeCapacity(capacity), Command::SetReady { member: member.clone(), ready: true }]
-    {
-        world.hub.propose(command).await.unwrap();
-    }
-    member
-}
 
 /// Submits the job `train` with one GPU, and waits for its attempt.
 async fn place_job(world: &World) -> Epoch {
@@ -85,8 +51,12 @@ fn doubtful_report(epoch: Epoch, percent: Option<u8>) -> UseReport {
 #[tokio::test]
 async fn top_why_and_idle_show_the_warning_of_a_sample() {
     let world = World::new().await;
-    let member = add_member(&world).await;
-    let epoch = place_job(&world).await;
+    Box::pin(storms::with_member(&world, warnings_are_shown(&world))).await;
+}
+
+async fn warnings_are_shown(world: &World) {
+    let member = storms::name(0);
+    let epoch = place_job(world).await;
     let warning = "GPU 3 of pod train-0 on n1: the metric may be stuck";
     let path = "/muster/v1/namespaces/default/jobs/train";
     for percent in [None, Some(100), Some(0)] {

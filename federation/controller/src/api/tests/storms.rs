@@ -46,7 +46,7 @@ async fn join(world: &World, count: usize) {
     }
 }
 
-pub(super) async fn join_one(world: &World, number: usize) {
+async fn join_one(world: &World, number: usize) {
     let hash = DocumentHash(number as u128 + 1);
     let token = JoinTokenSpec { hash, member: name(number), expires: TimeMs(now().0 + 600_000) };
     let put = Put {
@@ -81,7 +81,7 @@ fn hello(number: usize) -> ToHub {
         member: name(number),
         incarnation: incarnation.clone(),
         shapes: vec![NodeShape {
-            gpu_model: None,
+            gpu_model: Some(muster_model::GpuModel::new("A100")),
             allocatable,
             nodes: 1,
             pods: muster_model::PodRoom::default(),
@@ -180,6 +180,13 @@ async fn beats(world: &World, members: &mut [Member], done: impl Future<Output =
     let mut took = counted.lock().clone();
     took.sort_unstable();
     took
+}
+
+/// Runs `test` while member 0 has a session and sends heartbeats. The leader takes jobs away from a member without them.
+pub(super) async fn with_member(world: &World, test: impl Future<Output = ()>) {
+    join_one(world, 0).await;
+    let (member, _) = Member::come(world, &Arrivals::default(), 0).await;
+    beats(world, &mut [member], test).await;
 }
 
 async fn until_the_next_beat() {
