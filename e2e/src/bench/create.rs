@@ -1,6 +1,8 @@
 //! `create`: how many Jobs a second the API takes, and how long one takes, at 1, 32 and 256 clients.
 //!
 //! Subjects take turns, each with fresh data, and never run at the same time. In each turn a short load warms the server up.
+//!
+//! `hey -h2` posts a suspended GPU Job of about 500 bytes, with a `generateName` and a bearer token.
 
 use std::time::Duration;
 

@@ -2,6 +2,8 @@
 //!
 //! The state of a real hub is taken from its backup. Jobs then run through apply and placement in this process, on a clock that
 //! lets their events expire.
+//!
+//! The 50,000 Jobs of one pod differ in one argument, and are stored as `kubectl apply` sends them.
 
 use std::hint::black_box;
 use std::time::Instant;

@@ -1,6 +1,9 @@
 //! `idle`: idle reclaim: its delay, healthy jobs that it spares, a replay of duty cycles, and the leader's CPU at 16,000 GPUs.
 //!
 //! The first three run the real tracker and state machine on virtual time, with the default thresholds.
+//!
+//! The healthy jobs load for up to 40 minutes, write checkpoints for up to 25, and lose their exporter for up
+//! to 90.
 
 mod duty_cycles;
 mod leader_cpu;

@@ -1,4 +1,7 @@
 //! `idle-agent`: CPU time of an agent at rest that keeps thousands of finished pods, each of which was a real process.
+//!
+//! The state is on tmpfs. CPU time comes from `/proc` over 20 s, in steps of 0.05 %. Agents of clusters are
+//! not measured.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,7 @@
 //! The machine and commit that a benchmark runs on.
+//!
+//! To time a disk's synced overwrite, write a file with `dd bs=4k count=2000 conv=fsync`, then time the same
+//! command with `conv=notrunc oflag=dsync` and divide by 2,000.
 
 use std::process::Command;
 

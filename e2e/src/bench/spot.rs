@@ -1,6 +1,10 @@
 //! `spot`: the bill of a 48-hour job with a deadline on AWS's spot traces, beside Uniform Progress and the offline optimum.
 //!
 //! The planner's constants were chosen on the trace of 2023. Those of October 2022 check them, and must not be used for tuning.
+//!
+//! The trace of 2023 has V100 machines in nine zones over 45 days, at $3.06 an hour on demand. The job starts
+//! at 100 times in each of 20 cases: a deadline of 52 or 72 hours, a restart of 3 or 12 minutes, and five
+//! sets of zones. The optimum is a lower bound for a schedule that knows the future.
 
 use std::path::Path;
 

@@ -1,4 +1,7 @@
 //! `spread`: one Job with independent pods on many members: its schedule, its throughput and the hub's memory.
+//!
+//! Memory is the leader's peak growth divided by the indexes, while no client watches. It grows with the
+//! running pods.
 
 use std::time::{Duration, Instant};
 

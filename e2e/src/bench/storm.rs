@@ -1,4 +1,6 @@
 //! `storm`: 10,000 members connect to a hub at once over mutual TLS, and then send heartbeats.
+//!
+//! Each retry opens a new connection. Two thirds of the members need one, because they first dial a follower.
 
 mod member;
 

@@ -6,6 +6,8 @@
 //! ```
 //!
 //! By default the breaker test and the injected silences in one direction are skipped, because each takes a minute.
+//!
+//! The test polls for grants, so it can see one after the run has begun.
 
 mod breaker;
 mod election;

@@ -9,6 +9,9 @@
 //! ```
 //!
 //! All cases observe Jobs through the clusters' own API servers.
+//!
+//! Muster can beat direct submission, because it creates Pods without the Job controller. Most of an agent's
+//! memory is code, of which images have less, because they are built with `--profile dist`.
 
 mod cut;
 mod large;

@@ -1,4 +1,6 @@
 //! The rate at which a backlog of Jobs is admitted after its queues are resumed. Neither system starts pods meanwhile.
+//!
+//! Muster admits 10,000 Jobs on three replicas, and Kueue 500. Kueue's CPU includes kube-apiserver and etcd.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,4 +1,7 @@
 //! Public traces with invented clusters, prices and queues. Each team owns a cluster; the peer keeps every team on its own.
+//!
+//! A team owns twice its mean demand, at $1 to $3 per GPU-hour. In the fleet, teams borrow and reclaim, and
+//! victims resume from hourly checkpoints.
 
 use std::collections::BTreeMap;
 use std::path::Path;

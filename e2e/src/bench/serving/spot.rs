@@ -1,4 +1,7 @@
 //! The availability and the bill of four replicas on the nine-zone trace, beside SpotHedge and the offline optimum.
+//!
+//! A replica takes three minutes to start, and the service is available while four are ready. The optimum
+//! needs no spare. No constant of serving was tuned on the trace, but the planner's for interruptions were.
 
 use muster_sim::spot::service::Service;
 
