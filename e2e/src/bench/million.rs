@@ -1,6 +1,6 @@
 //! `million`: a hub of three replicas with the default election timeout, while a million Jobs arrive and wait.
 //!
-//! The Jobs have a `generateName` (decision 0124). After the first 200,000, each create also deletes the
+//! The Jobs have a `generateName` (decision 0005). After the first 200,000, each create also deletes the
 //! oldest Event.
 
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Decides when an idle job is warned and reclaimed (decision 0097).
+//! Decides when an idle job is warned and reclaimed (decision 0096).
 //!
 //! ```text
 //!  a member's new report, or the end of a countdown -> its jobs -> rules, idle time -> Warn, Clear, Suspend, Delete

@@ -1,4 +1,4 @@
-//! Keeps live attempts and pool members at the current prices, in entries of limited size (decision 0084).
+//! Keeps live attempts and pool members at the current prices, in entries of limited size (decision 0044).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

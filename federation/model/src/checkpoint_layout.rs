@@ -1,4 +1,4 @@
-//! The folders below `checkpoint.path` that a job's pods use (decision 0081).
+//! The folders below `checkpoint.path` that a job's pods use (decision 0063).
 
 use crate::{CheckpointLayout, JobSpec, Key};
 

@@ -1,4 +1,4 @@
-//! Idle reclaim: the policies, and the decisions about a job that enter the log (decision 0097).
+//! Idle reclaim: the policies, and the decisions about a job that enter the log (decision 0096).
 //!
 //! ```text
 //!  running --Warn--> warned --Reclaim, after the countdown--> suspended or deleted

@@ -1,4 +1,4 @@
-//! Node groups: the Nodes that one intent of a burst pool adds to an existing member (decision 0061).
+//! Node groups: the Nodes that one intent of a burst pool adds to an existing member (decision 0016).
 //!
 //! The module labels these Nodes with the intent's name. They take jobs only while the group is open, which is while the
 //! intent is `Ready`.

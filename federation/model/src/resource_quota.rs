@@ -1,4 +1,4 @@
-//! `v1 ResourceQuota`: a namespace's limits on running pods and on objects, over all members (decision 0092).
+//! `v1 ResourceQuota`: a namespace's limits on running pods and on objects, over all members (decision 0060).
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The causes for which pods are stopped, and what each means for their job (decision 0079).
+//! The causes for which pods are stopped, and what each means for their job (decision 0028).
 //!
 //! [`StopCause::effects`] is the only place that decides this. The hub and the members consult it, for whole jobs and for
 //! shares, and `docs/run/jobs.md` shows it to users. Every cause keeps checkpoints and the work that was completed before it.

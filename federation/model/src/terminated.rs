@@ -1,4 +1,4 @@
-//! Finds the Nodes of the machines that their cloud reports as terminated (decision 0083).
+//! Finds the Nodes of the machines that their cloud reports as terminated (decision 0035).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Sets the replicas of Deployments by their requests in flight (decision 0123).
+//! Sets the replicas of Deployments by their requests in flight (decision 0122).
 //!
 //! The gateways' reports drive it, so it is no part of the [`crate::Driver`]. It remembers nothing that a new leader needs.
 

@@ -1,4 +1,4 @@
-//! The rules of the hub's file store (decision 0087). Each replica and the simulator run them.
+//! The rules of the hub's file store (decision 0086). Each replica and the simulator run them.
 //!
 //! ```text
 //!  an upload's packs --> Usage   --> fits, after removing these trees | is refused

@@ -1,4 +1,4 @@
-//! Reads a cluster's GPUs from the exporters on the Nodes that run our pods (decision 0100).
+//! Reads a cluster's GPUs from the exporters on the Nodes that run our pods (decision 0096).
 //!
 //! An exporter speaks only for the pods of its own Node, and its failure costs only their samples.
 

@@ -1,4 +1,4 @@
-//! Measures the use of GPUs (decisions 0096 and 0100).
+//! Measures the use of GPUs (decision 0096).
 //!
 //! ```text
 //!  Round: the pods that hold GPUs --> Source --Readings--> Meter --> UseReport, totals

@@ -1,4 +1,4 @@
-//! `muster notebook`: runs JupyterLab as a Job, and forwards its port (decision 0102).
+//! `muster notebook`: runs JupyterLab as a Job, and forwards its port (decision 0088).
 //!
 //! ```text
 //!  create or resume the Job -> its pod waits -> send the last folder -> JupyterLab starts -> forward until the pod ends

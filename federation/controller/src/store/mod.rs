@@ -1,4 +1,4 @@
-//! The packs of the file store, on this replica's disk or in a bucket (decision 0087). The log has only leases and roots.
+//! The packs of the file store, on this replica's disk or in a bucket (decision 0086). The log has only leases and roots.
 //!
 //! ```text
 //!  api, agents --> uploads --> room: the quota

@@ -1,4 +1,4 @@
-//! Moves claims from closed Nodes to other Nodes of the member while the attempt keeps running (decision 0034).
+//! Moves claims from closed Nodes to other Nodes of the member while the attempt keeps running (decision 0019).
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Enforces ResourceQuotas, and publishes their use at the end of each entry (decision 0092).
+//! Enforces ResourceQuotas, and publishes their use at the end of each entry (decision 0060).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

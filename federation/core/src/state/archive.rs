@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Each replica archives by its own budget. Answers, events, digests and snapshots do not depend on it. Keys, counts, owners and
-//! expiry times stay in memory, so an archived object is read only when somebody names it (decision 0040).
+//! expiry times stay in memory, so an archived object is read only when somebody names it (decision 0002).
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;

@@ -1,4 +1,4 @@
-//! Keeps apart the checkpoints of jobs that have one name and different kinds (decision 0081).
+//! Keeps apart the checkpoints of jobs that have one name and different kinds (decision 0063).
 //!
 //! The first kind to use `NAMESPACE/NAME` writes itself into `log/kind`, and the others use `NAMESPACE/NAME_KIND`. The hub
 //! separates jobs that exist together. Only the store remembers jobs that were deleted.

@@ -1,4 +1,4 @@
-//! The manifest of one upload: its files, folders and links, with their modes and times (decision 0081).
+//! The manifest of one upload: its files, folders and links, with their modes and times (decision 0063).
 //!
 //! `tree.json` is the manifest. `manifest.json` is its earlier form, a plain list of files. That form is read if there is no
 //! other, and is written too where it can describe the upload, because a job may move to a member with an older `muster`.

@@ -1,4 +1,4 @@
-//! The 80 % interval around an expected start (decision 0114).
+//! The 80 % interval around an expected start (decision 0113).
 //!
 //! Each bound is a factor on the expected wait. A miss widens it nine times as much as a hit narrows it, so it settles
 //! where one start in ten falls beyond it.

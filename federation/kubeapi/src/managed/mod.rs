@@ -5,7 +5,7 @@
 //! apply:                  live, applied --merge, prune, compare--> the applier owns its fields, or gets a conflict
 //! ```
 //!
-//! Everything follows from a kind's schema, so a new kind needs no code here. Decision 0070 describes the storage.
+//! Everything follows from a kind's schema, so a new kind needs no code here. Decision 0001 describes the storage.
 
 mod apply;
 mod check;

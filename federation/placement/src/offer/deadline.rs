@@ -1,4 +1,4 @@
-//! Chooses between spot and on-demand machines for a job with a deadline and an expected duration (decision 0066).
+//! Chooses between spot and on-demand machines for a job with a deadline and an expected duration (decision 0065).
 //!
 //! The job's *slack* is the time that it can lose and still finish in time. It spends slack by waiting for spot machines and by
 //! restarting, and runs on demand before the slack is gone.

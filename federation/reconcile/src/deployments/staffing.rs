@@ -1,6 +1,6 @@
 //! Decides which replicas of one revision start and stop. A replica that serves stops only if enough others do.
 //!
-//! The rule for spot is SpotHedge's (Mao et al., "SkyServe", EuroSys 2025; decision 0118).
+//! The rule for spot is SpotHedge's (Mao et al., "SkyServe", EuroSys 2025; decision 0117).
 
 use std::cmp::Reverse;
 

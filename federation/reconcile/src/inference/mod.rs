@@ -1,4 +1,4 @@
-//! InferenceServices become Deployments and a Service (decision 0121).
+//! InferenceServices become Deployments and a Service (decision 0120).
 //!
 //! ```text
 //!  InferenceService iris --> Deployment iris-predictor     the latest revision, or beside a canary the one before

@@ -1,4 +1,4 @@
-//! Carries folders into Pods, and outputs out of them (decision 0037).
+//! Carries folders into Pods, and outputs out of them (decision 0018).
 //!
 //! ```text
 //!  loader runs ------------> copy each folder in ------------------> the user's containers start

@@ -1,4 +1,4 @@
-//! Recognises the Pods of GPU exporters (decision 0100).
+//! Recognises the Pods of GPU exporters (decision 0096).
 
 use std::net::SocketAddr;
 

@@ -1,4 +1,4 @@
-//! The Job on the cluster that owns one of our Pods (decision 0041).
+//! The Job on the cluster that owns one of our Pods (decision 0023).
 //!
 //! Drains and autoscalers evict only Pods with a controller. Kubernetes' Job controller also counts a Pod's success in the Job
 //! before it lets the object go, so the result outlives the Pod while the agent is down. The Job never runs a Pod of its own.

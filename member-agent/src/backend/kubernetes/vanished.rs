@@ -1,7 +1,7 @@
 //! Pods whose object went away before the agent saw their end: deleted by force, or drained while the agent was down.
 //!
 //! The owner Job shows whether such a pod had completed. Any other is unknown while its kubelet may still be ending it, and then
-//! lost (decision 0042).
+//! lost (decision 0035).
 
 use std::time::Duration;
 

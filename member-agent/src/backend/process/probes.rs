@@ -1,4 +1,4 @@
-//! Runs the startup, readiness and liveness probes of replicas, with one task for each run of a container (decision 0119).
+//! Runs the startup, readiness and liveness probes of replicas, with one task for each run of a container (decision 0117).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

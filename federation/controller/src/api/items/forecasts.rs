@@ -1,4 +1,4 @@
-//! Shares one forecast among all requests, and limits the time that forecasts take (decision 0114).
+//! Shares one forecast among all requests, and limits the time that forecasts take (decision 0113).
 
 use std::sync::Arc;
 use std::time::Duration;

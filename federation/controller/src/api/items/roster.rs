@@ -1,4 +1,4 @@
-//! A compact list of the jobs in memory, which all viewers share for a moment (decision 0105).
+//! A compact list of the jobs in memory, which all viewers share for a moment (decision 0099).
 //!
 //! A walk over the jobs themselves mostly waits for memory. It is therefore made once, and each query reads this list. The next
 //! roster reads only the jobs that have changed.

@@ -1,4 +1,4 @@
-//! Names for objects with a `generateName`. They count up from a random start (decision 0124).
+//! Names for objects with a `generateName`. They count up from a random start (decision 0005).
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -1,4 +1,4 @@
-//! The views that the console's pages read (decisions 0099 and 0105).
+//! The views that the console's pages read (decision 0099).
 //!
 //! The leader answers them, because only it knows the use of GPUs and the pods. No view changes anything: `actions` and `submit`
 //! only describe ordinary requests.

@@ -1,4 +1,4 @@
-//! Exports today's fleet and the ledger's jobs, which `muster whatif` replays on the user's machine (decision 0115).
+//! Exports today's fleet and the ledger's jobs, which `muster whatif` replays on the user's machine (decision 0113).
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;

@@ -42,7 +42,7 @@ fn authenticate(state: &State, token: &str) -> Identity {
     credential.identity.authenticated()
 }
 
-/// A replica starts this way. Its archive is not durable, so each start fills it again (decision 0040).
+/// A replica starts this way. Its archive is not durable, so each start fills it again (decision 0002).
 #[test]
 fn the_snapshot_and_the_log_behind_it_give_the_same_states_with_jobs_on_disk() {
     for name in SINCE_LEVEL_12 {

@@ -1,4 +1,4 @@
-//! Keeps the quota of a whole job at the pods that it can still run (decision 0080).
+//! Keeps the quota of a whole job at the pods that it can still run (decision 0060).
 //!
 //! The charge falls when the member reports fewer pods. It rises only when a user edits the job, and the quota is checked then.
 

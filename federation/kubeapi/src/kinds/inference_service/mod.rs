@@ -1,5 +1,5 @@
 //! `serving.kserve.io/v1beta1 InferenceService`: a predictor with its own containers and a model at `/mnt/models`.
-//! `muster-reconcile` plays the part of KServe's controller (decision 0121).
+//! `muster-reconcile` plays the part of KServe's controller (decision 0120).
 
 mod predictor;
 mod show;

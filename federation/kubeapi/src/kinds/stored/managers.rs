@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A tab is whitespace in JSON and occurs nowhere else in a document. The second form keeps similar jobs on one shared
-//! text (decision 0070).
+//! text (decision 0001).
 
 use muster_model::{Document, Object};
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! Working folders, copied datasets and outputs inside a Pod (decision 0037).
+//! Working folders, copied datasets and outputs inside a Pod (decision 0018).
 //!
 //! ```text
 //!  agent --exec: receive--> loader, an init container --emptyDir--> the user's containers
