@@ -39,7 +39,6 @@ mod rights;
 mod second_node;
 mod told;
 mod travel;
-mod unstored;
 mod verdicts;
 
 use std::time::Duration;

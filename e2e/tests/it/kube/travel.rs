@@ -8,6 +8,7 @@
 //!
 //! Valves before the bucket and the API server stop each transfer midway, until its process is killed.
 
+mod unstored;
 mod world;
 
 use std::fs;
@@ -44,7 +45,7 @@ async fn files_travel_while_agents_and_replicas_are_killed() {
     let Some(clusters) = clusters() else { return };
     let Some([kubectl, _weed]) = tools::or_skip([Tool::Kubectl134, Tool::SeaweedFs]) else { return };
     let _alone = TURN.lock().await;
-    let world = World::start(clusters[0].clone(), kubectl);
+    let world = World::start(clusters[0].clone(), kubectl, json!({}));
     let (_lab, mut agent) = tokio::join!(world.join_lab(), world.join_cluster());
     world.write("project/code.bin", &code());
     world.write("corpus/part", &corpus());

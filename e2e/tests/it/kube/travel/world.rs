@@ -42,7 +42,8 @@ pub struct World {
 }
 
 impl World {
-    pub fn start(cluster: Handle, kubectl: PathBuf) -> World {
+    /// Starts a hub with a bucket, and with these further settings of its store.
+    pub fn start(cluster: Handle, kubectl: PathBuf, mut settings: Value) -> World {
         let network = TestNetwork::here();
         let hub = cluster.our_address();
         let [laptop, lab] = [201, 202].map(|number| network.lay_towards(number, &hub));
@@ -59,7 +60,8 @@ impl World {
 
         let home = tempfile::tempdir().expect("a folder");
         let store = home.path().join("store.json");
-        fs::write(&store, json!({"bucket": "s3://muster/travel"}).to_string()).expect("written");
+        settings["bucket"] = json!("s3://muster/travel");
+        fs::write(&store, settings.to_string()).expect("written");
         // One simulated member takes the place of the four default ones.
         let args = vec![
             "--controllers=3".to_owned(),
