@@ -53,7 +53,10 @@ async fn check(store: &Store, root: ContentDigest) {
     let folder = parent.path().canonicalize().unwrap().join("tree");
     let result = download_exactly(store, manifest, &folder, &|_| {}).await;
     assert_eq!(fs::read_dir(parent.path()).unwrap().count(), 1);
-    for entry in entries.iter().filter(|_| result.is_ok()) {
+    if result.is_err() {
+        return;
+    }
+    for entry in &entries {
         let path = folder.join(&entry.name);
         if let Ok(real) = path.canonicalize() {
             assert!(real.starts_with(&folder), "{entry:?}");

@@ -36,7 +36,8 @@ impl WritePacks for Store {
 #[async_trait]
 impl ReadPacks for Store {
     async fn read(&self, pack: ContentDigest) -> Result<Bytes, Error> {
-        let (packs, mut damage) = (self.packs.lock().unwrap(), self.damage.lock().unwrap());
+        let packs = self.packs.lock().unwrap();
+        let mut damage = self.damage.lock().unwrap();
         let mut bytes = packs[&pack].to_vec();
         let Some((kind, position)) = damage.pop().zip(damage.pop()) else { return Ok(bytes.into()) };
         let at = usize::from(position) % bytes.len();
@@ -57,7 +58,8 @@ async fn fetch(store: &Store, root: ContentDigest, folder: &Path) -> Result<(), 
 }
 
 async fn check(damage: &[u8], files: &[&[u8]]) {
-    let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let from = tempfile::tempdir().unwrap();
+    let to = tempfile::tempdir().unwrap();
     for (number, bytes) in files.iter().enumerate() {
         fs::write(from.path().join(number.to_string()), bytes).unwrap();
     }
