@@ -5,6 +5,7 @@
 #![no_main]
 
 // The reader is private to the agent, and needs nothing else of it.
+#[allow(dead_code, reason = "only the reader is used")]
 #[path = "../../member-agent/src/backend/kubernetes"]
 mod kubernetes {
     mod files {
