@@ -1,4 +1,4 @@
-//! What the log knows about the file store: upload leases, and the roots of stored trees (decision 0086).
+//! Upload leases and the roots of stored trees, as the log records them (decision 0086).
 //!
 //! ```text
 //!  Open --> upload:ID --Commit--> sha256:DIGEST              a folder, a bucket's listing, or a relayed dataset
