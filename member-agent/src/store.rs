@@ -109,7 +109,7 @@ impl Hub for CurrentLeader {
         let mut route = self.0.clone();
         let leader = route.borrow_and_update().clone();
         let leader = leader.ok_or_else(|| unavailable("the agent has no session"))?;
-        let request = FilesRequest { method: method.to_string(), uri, body };
+        let request = FilesRequest { method: method.to_string(), uri, body, upload: String::new() };
         tokio::select! {
             answer = leader.send(request) => answer,
             _ = route.changed() => Err(unavailable("the agent's session ended")),

@@ -10,11 +10,13 @@
 #![deny(clippy::float_arithmetic)]
 
 mod copies;
+mod offers;
 mod sweep;
 mod trees;
 mod usage;
 
 pub use copies::{Backlog, Copies, Finding, Removal};
-pub use sweep::{GRACE, Listing, Needs, Sweeper};
+pub use offers::{GRACE, Offers, OpenUpload};
+pub use sweep::{Listing, Needs, Sweeper};
 pub use trees::{roots, spare_trees, trees};
 pub use usage::{Arrival, Limit, Limits, PackSizes, Shortage, Usage};

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use muster_leader::replica_change::{Backlog, Change, Obstacle, Step, Survey};
-use muster_model::{PackKey, StoredPack, TimeMs};
-use muster_store::{Copies, Finding, Listing, Needs, Removal, Sweeper, roots};
+use muster_model::{Key, PackKey, StoredPack, TimeMs};
+use muster_store::{Copies, Finding, Listing, Needs, Offers, OpenUpload, Removal, Sweeper, roots};
 
 use super::{PACK_BYTES, World};
 
@@ -30,7 +30,7 @@ struct Memory {
     copies: Copies,
     sweeper: Sweeper,
     suspects: BTreeSet<PackKey>,
-    offered: BTreeMap<PackKey, TimeMs>,
+    offers: Offers,
 }
 
 impl Replica {
@@ -56,8 +56,8 @@ impl Replica {
     }
 
     /// Keeps a pack from the sweep while its upload is open.
-    pub fn protect(&mut self, pack: &PackKey, now: TimeMs) {
-        self.memory.offered.insert(pack.clone(), now);
+    pub fn protect(&mut self, upload: &Key, pack: &PackKey, now: TimeMs) {
+        self.memory.offers.note(pack.clone(), Some(upload), now);
     }
 }
 
@@ -159,16 +159,19 @@ impl World {
         for root in roots(&self.state) {
             needs.referenced.extend(self.lists[&root].iter().cloned());
         }
-        // The uploads are in the order of their start.
-        for upload in self.uploads.iter().filter(|upload| self.state.tree(&upload.key).is_some()) {
-            needs.uploading_since.entry(upload.key.namespace.clone()).or_insert(upload.began);
+        for upload in &self.uploads {
+            if let Some(lease) = self.state.tree(&upload.key) {
+                let open = OpenUpload { since: upload.began, bytes: lease.bytes };
+                needs.uploads.insert(upload.key.clone(), open);
+            }
         }
         let is_full = self.random.chance(500);
         let replica = self.replicas.get_mut(&id).expect("the replica exists");
         if !replica.is_up {
             return;
         }
-        needs.offered = replica.memory.offered.clone();
+        replica.memory.offers.forget_ended(&needs.uploads, self.now);
+        needs.offers = replica.memory.offers.clone();
         let mut packs = Vec::new();
         for (key, file) in &replica.disk {
             packs.push(StoredPack { key: key.clone(), bytes: PACK_BYTES, written: file.written });

@@ -115,13 +115,13 @@ impl World {
         upload.known.insert(pack.clone());
         let now = self.now;
         let leader = self.replica(self.leader);
-        leader.protect(pack, now);
+        leader.protect(&upload.key, pack, now);
         if leader.verify(pack) {
             self.seen.insert("an upload skips a stored pack");
             return Ok(());
         }
         for id in self.quorum()? {
-            self.replica(id).protect(pack, now);
+            self.replica(id).protect(&upload.key, pack, now);
             self.replica(id).write(pack, now);
         }
         Ok(())
@@ -136,7 +136,7 @@ impl World {
         let now = self.now;
         for id in self.quorum()? {
             for pack in &packs {
-                self.replica(id).protect(pack, now);
+                self.replica(id).protect(&upload.key, pack, now);
             }
             if self.fetch_tree(id, &upload.root) != Finding::Complete {
                 return Err(Failed);

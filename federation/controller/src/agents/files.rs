@@ -56,7 +56,7 @@ impl Files for FilesService {
             return Err(Status::unauthenticated("the certificate has expired; renew it"));
         }
         // The extensions hold the request's slot.
-        let (_, _extensions, FilesRequest { method, uri, body }) = request.into_parts();
+        let (_, _extensions, FilesRequest { method, uri, body, .. }) = request.into_parts();
         let hub = &self.uploads.store.hub;
         let answer = if hub.leads().is_none() {
             Err(ApiStatus::service_unavailable("this replica does not lead; ask the leader"))

@@ -14,7 +14,7 @@ use muster_kubeapi::kinds::secret_data;
 use muster_kubeapi::status::{Reason, Status};
 use muster_model::{BucketSource, ContentDigest, FaultKind, Key, TimeMs, kinds};
 use muster_proto::federation::pb::{FilesRequest, FilesResponse};
-use muster_store::Copies;
+use muster_store::{Copies, Offers};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, RwLock};
 
@@ -48,8 +48,7 @@ pub struct Store {
     pub(super) suspects: Mutex<BTreeSet<PackKey>>,
     /// Asks for a round of fetches.
     pub(super) wants_repair: Notify,
-    /// The last time at which an upload needed each pack.
-    pub(super) offered: Mutex<BTreeMap<PackKey, TimeMs>>,
+    pub(super) offers: Mutex<Offers>,
     /// Orders deletions and offers, so that a pack that an upload has found stays.
     deleting: RwLock<()>,
     indexes: Mutex<Indexes>,
@@ -96,7 +95,7 @@ impl Store {
             replicas: Replicas::new(hub.clone()),
             suspects: Mutex::default(),
             wants_repair: Notify::new(),
-            offered: Mutex::default(),
+            offers: Mutex::default(),
             deleting: RwLock::new(()),
             indexes: Mutex::default(),
             hub,
@@ -221,15 +220,16 @@ impl Store {
     }
 
     /// Stores a verified pack in the bucket, or on a majority of the disks.
-    pub async fn write(&self, key: &PackKey, bytes: Bytes) -> Result<(), Error> {
+    pub async fn write(&self, upload: &Key, key: &PackKey, bytes: Bytes) -> Result<(), Error> {
         self.check_outage()?;
-        self.protect([key.clone()]).await;
+        self.protect(Some(upload), [key.clone()]).await;
         if let Some(bucket) = &self.bucket {
             return bucket.packs().write(key, bytes).await;
         }
         self.check_full_disk()?;
-        tokio::try_join!(self.disk.write_upload(key, bytes.clone()), self.replicas.push(key, &bytes))
-            .map(drop)
+        let own_copy = self.disk.write_upload(key, bytes.clone());
+        let other_copies = self.replicas.push(upload, key, &bytes);
+        tokio::try_join!(own_copy, other_copies).map(drop)
     }
 
     /// Lists the packs on this replica's disk.
@@ -252,6 +252,8 @@ impl Store {
     async fn serve_replica(&self, request: FilesRequest) -> Result<Bytes, Error> {
         self.check_outage()?;
         let key = parse_uri(&request.uri).ok_or_else(|| Error::invalid("the URI names no pack"))?;
+        let is_named = !request.upload.is_empty();
+        let upload = is_named.then(|| Key::new(kinds::TREE, &key.namespace, &request.upload));
         match request.method.as_str() {
             "GET" => {
                 let found = self.read_own(&key).await?;
@@ -259,12 +261,12 @@ impl Store {
             }
             "PUT" if request.body.len() <= PACK_BYTES_MAX => {
                 let bytes = verified(key.digest, request.body).await.ok_or(Error::Damaged(key.digest))?;
-                self.protect([key.clone()]).await;
+                self.protect(upload.as_ref(), [key.clone()]).await;
                 self.check_full_disk()?;
                 self.disk.write_upload(&key, bytes).await?;
             }
             "POST" => {
-                self.protect_tree(&key).await?;
+                self.protect_tree(upload.as_ref(), &key).await?;
                 self.fetch_tree(&key).await?;
             }
             _ => return Err(Error::invalid("the method is unknown, or the pack is too large")),
@@ -289,17 +291,20 @@ impl Store {
         Ok(())
     }
 
-    /// Keeps packs from the sweep, as if they were just written. Call it before looking for them.
-    pub(super) async fn protect(&self, packs: impl IntoIterator<Item = PackKey>) {
+    /// Keeps packs from the sweep while their upload is open. Call it before looking for them.
+    pub(super) async fn protect(&self, upload: Option<&Key>, packs: impl IntoIterator<Item = PackKey>) {
         let _no_deletion = self.deleting.read().await;
         let time = now();
-        self.offered.lock().extend(packs.into_iter().map(|key| (key, time)));
+        let mut offers = self.offers.lock();
+        for pack in packs {
+            offers.note(pack, upload, time);
+        }
     }
 
-    pub(super) async fn protect_tree(&self, root: &PackKey) -> Result<(), Error> {
+    pub(super) async fn protect_tree(&self, upload: Option<&Key>, root: &PackKey) -> Result<(), Error> {
         let index = self.index(root).await?;
         let keys: Vec<PackKey> = index.packs.iter().map(|pack| root.sibling(pack.digest)).collect();
-        self.protect(keys).await;
+        self.protect(upload, keys).await;
         Ok(())
     }
 
@@ -311,7 +316,7 @@ impl Store {
         decided: TimeMs,
     ) -> Result<bool, Error> {
         let _no_offer = self.deleting.write().await;
-        let is_needed = self.offered.lock().get(key).is_some_and(|time| *time >= decided);
+        let is_needed = self.offers.lock().last_time(key).is_some_and(|time| time >= decided);
         if !is_needed {
             place.delete(key).await?;
         }

@@ -15,6 +15,7 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt, TryFutureExt, future::BoxFuture};
 use muster_consensus::ReplicaId;
 use muster_files::{Error, PackKey};
+use muster_model::Key;
 use muster_proto::federation::MAX_FILES_MESSAGE_BYTES;
 use muster_proto::federation::pb::FilesRequest;
 use muster_proto::federation::pb::files_client::FilesClient;
@@ -59,7 +60,7 @@ impl Replicas {
     /// Returns one read of a pack for each replica. A read starts when it is awaited.
     pub fn reads(&self, pack: &PackKey) -> Vec<Reply> {
         let read = |replica: &Replica| {
-            let reply = replica.send("GET", pack, Bytes::new(), PACK_TIMEOUT);
+            let reply = replica.send(request("GET", pack), PACK_TIMEOUT);
             // A joining replica may never start. Its silence must not keep a loss from being known.
             let as_lacking = |error: Error| Error::NotFound(error.to_string());
             if replica.is_joining { reply.map_err(as_lacking).boxed() } else { reply }
@@ -68,11 +69,13 @@ impl Replicas {
     }
 
     /// Sends a pack to the settled replicas, and waits for a majority. An upload thus never runs far ahead of its copies.
-    pub async fn push(&self, pack: &PackKey, bytes: &Bytes) -> Result<(), Error> {
+    pub async fn push(&self, upload: &Key, pack: &PackKey, bytes: &Bytes) -> Result<(), Error> {
+        let put =
+            FilesRequest { body: bytes.clone(), upload: upload.name.to_string(), ..request("PUT", pack) };
         let mut pushes = Vec::new();
         for replica in self.settled() {
             let Ok(slot) = Arc::clone(&replica.pushes).try_acquire_owned() else { continue };
-            let reply = replica.send("PUT", pack, bytes.clone(), PACK_TIMEOUT);
+            let reply = replica.send(put.clone(), PACK_TIMEOUT);
             let task = tokio::spawn(async move {
                 let _slot = slot;
                 reply.await
@@ -83,9 +86,9 @@ impl Replicas {
     }
 
     /// Waits until enough replicas have all packs of a tree.
-    pub async fn confirm(&self, root: &PackKey) -> Result<(), Error> {
-        let ask = |replica: &Replica| replica.send("POST", root, Bytes::new(), TREE_TIMEOUT);
-        let replies = self.settled().iter().map(ask).collect();
+    pub async fn confirm(&self, upload: &Key, root: &PackKey) -> Result<(), Error> {
+        let post = FilesRequest { upload: upload.name.to_string(), ..request("POST", root) };
+        let replies = self.settled().iter().map(|replica| replica.send(post.clone(), TREE_TIMEOUT)).collect();
         self.majority(replies).await
     }
 
@@ -129,11 +132,9 @@ impl Replicas {
 }
 
 impl Replica {
-    fn send(&self, method: &str, pack: &PackKey, body: Bytes, limit: Duration) -> Reply {
+    fn send(&self, request: FilesRequest, limit: Duration) -> Reply {
         let mut client =
             FilesClient::new(self.channel.clone()).max_decoding_message_size(MAX_FILES_MESSAGE_BYTES);
-        let uri = format!("{}/{}", pack.namespace, pack.digest);
-        let request = FilesRequest { method: method.to_owned(), uri, body };
         Box::pin(async move {
             let Ok(Ok(answer)) = tokio::time::timeout(limit, client.send(request)).await else {
                 return Err(Error::Unavailable("a replica does not answer".to_owned()));
@@ -148,6 +149,11 @@ impl Replica {
             }
         })
     }
+}
+
+fn request(method: &str, pack: &PackKey) -> FilesRequest {
+    let uri = format!("{}/{}", pack.namespace, pack.digest);
+    FilesRequest { method: method.to_owned(), uri, ..FilesRequest::default() }
 }
 
 /// Reads the URI of another replica's request.

@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 use muster_core::State;
 use muster_files::{Error, PackKey, StoredPack};
 use muster_model::{DurationMs, Key, TimeMs, Tree, level};
-use muster_store::{GRACE, Listing, Needs, Sweeper, roots, trees};
+use muster_store::{Listing, Needs, OpenUpload, Sweeper, roots, trees};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -36,8 +36,7 @@ const SWEEP_INTERVAL: DurationMs = DurationMs::from_secs(600);
 struct Sweeps {
     disk: Sweeper,
     bucket: Sweeper,
-    /// The start of each open upload, or an earlier time.
-    upload_starts: BTreeMap<Key, TimeMs>,
+    uploads: BTreeMap<Key, OpenUpload>,
     last_round: TimeMs,
     last_sweep: TimeMs,
 }
@@ -151,13 +150,14 @@ impl Sweeps {
     fn note_uploads(&mut self, state: &State, began: TimeMs) {
         // A lease shows only its last renewal, which is its start unless it is older than half a lease.
         let may_be_renewed = began.since(self.last_round).0 >= Tree::LEASE.0 / 2;
-        let mut starts = BTreeMap::new();
+        let mut uploads = BTreeMap::new();
         for (key, lease) in trees(state, None).filter(|(_, tree)| tree.is_upload()) {
             let renewed = TimeMs(lease.expires.0.saturating_sub(Tree::LEASE.0));
             let first_guess = if may_be_renewed { self.last_round } else { renewed };
-            starts.insert(key.clone(), self.upload_starts.get(key).copied().unwrap_or(first_guess));
+            let since = self.uploads.get(key).map_or(first_guess, |known| known.since);
+            uploads.insert(key.clone(), OpenUpload { since, bytes: lease.bytes });
         }
-        self.upload_starts = starts;
+        self.uploads = uploads;
         self.last_round = began;
     }
 
@@ -174,13 +174,10 @@ impl Sweeps {
                 }
             }
         }
-        for (upload, start) in &self.upload_starts {
-            let oldest = needs.uploading_since.entry(Arc::clone(&upload.namespace)).or_insert(*start);
-            *oldest = (*oldest).min(*start);
-        }
-        let mut offered = store.offered.lock();
-        offered.retain(|_, time| self.last_round.since(*time) < GRACE);
-        needs.offered = offered.clone();
+        let mut offers = store.offers.lock();
+        offers.forget_ended(&self.uploads, self.last_round);
+        needs.offers = offers.clone();
+        needs.uploads = self.uploads.clone();
         needs
     }
 }

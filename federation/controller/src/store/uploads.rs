@@ -71,7 +71,7 @@ impl Uploads {
         self.room.take(upload, &lease.purpose, sizes_of(&packs)).await?;
         let key_of = |pack: Pack| PackKey::new(&upload.namespace, pack.digest);
         let keys: Vec<PackKey> = packs.iter().copied().map(key_of).collect();
-        self.store.protect(keys).await;
+        self.store.protect(Some(upload), keys).await;
         let lookups = stream::iter(packs).map(|pack| self.destination(key_of(pack), pack.bytes));
         let missing: Vec<_> = lookups.buffer_unordered(LOOKUPS_MAX).boxed().try_collect().await?;
         Ok(MissingPacks { packs: missing.into_iter().flatten().collect() })
@@ -86,7 +86,7 @@ impl Uploads {
         if !self.room.has_taken(upload, pack).await {
             self.room.take(upload, &lease.purpose, sizes_of(&[pack])).await?;
         }
-        match self.store.write(&PackKey::new(&upload.namespace, pack.digest), bytes).await {
+        match self.store.write(upload, &PackKey::new(&upload.namespace, pack.digest), bytes).await {
             Err(full @ Error::Refused { status: 507, .. }) => Err(self.room.free_disk(upload, full).await),
             result => result,
         }
@@ -121,7 +121,7 @@ impl Uploads {
         }
         // A new leader has not seen the earlier offers.
         self.room.take(upload, &lease.purpose, sizes_of(&index.packs)).await?;
-        store.protect_tree(root).await?;
+        store.protect_tree(Some(upload), root).await?;
         if let Some(bucket) = &store.bucket {
             let place = bucket.packs();
             let packs: Vec<Pack> = index.packs.iter().copied().collect();
@@ -131,7 +131,7 @@ impl Uploads {
         } else {
             self.verify_unseen(upload, root, &index.packs).await;
             store.fetch_tree(root).await?;
-            store.replicas.confirm(root).await?;
+            store.replicas.confirm(upload, root).await?;
         }
         Ok(index.bytes)
     }

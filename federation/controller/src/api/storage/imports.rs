@@ -123,11 +123,12 @@ async fn write_packs(
     packs: Vec<(Pack, Bytes)>,
 ) -> Result<u64, Error> {
     let root = PackKey::new(call.namespace, root);
-    let writes = stream::iter(packs).map(|(pack, bytes)| write_pack(call, root.sibling(pack.digest), bytes));
+    let writes =
+        stream::iter(packs).map(|(pack, bytes)| write_pack(call, upload, root.sibling(pack.digest), bytes));
     writes.buffer_unordered(WRITES_MAX).boxed().try_collect::<()>().await?;
     call.uploads.check(upload, lease, &root).await
 }
 
-async fn write_pack(call: &StoreCall<'_>, key: PackKey, bytes: Bytes) -> Result<(), Error> {
-    call.store.write(&key, bytes).await
+async fn write_pack(call: &StoreCall<'_>, upload: &Key, key: PackKey, bytes: Bytes) -> Result<(), Error> {
+    call.store.write(upload, &key, bytes).await
 }

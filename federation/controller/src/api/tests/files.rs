@@ -82,14 +82,13 @@ impl World {
     }
 
     /// Sends one pack of 900 kB and aborts its upload. Returns the status of the pack's request.
-    async fn abort_upload(&self, namespace: &str, number: u8) -> u16 {
-        let store = format!("/muster/v1/namespaces/{namespace}");
-        let upload = format!("{store}/uploads/{number:032x}");
+    async fn abort_upload(&self, number: u8) -> u16 {
+        let upload = format!("{STORE}/uploads/{number:032x}");
         assert_eq!(self.ask("PUT", &upload, r#"{"bytes": 900000}"#).await.code, 200);
         let content = vec![number; 900_000];
         let uri = format!("{upload}/packs/{}", Pack::of(&content).digest);
         let code = self.ask("PUT", &uri, content).await.code.as_u16();
-        let lease = format!("{store}/trees/upload%3A{number:032x}");
+        let lease = format!("{STORE}/trees/upload%3A{number:032x}");
         assert_eq!(self.ask("DELETE", &lease, "").await.code, 200);
         code
     }
@@ -182,18 +181,19 @@ async fn a_full_store_deletes_only_unreferenced_packs_to_make_room() {
 }
 
 #[tokio::test]
-async fn aborted_uploads_fill_only_their_namespaces_share() {
+async fn aborted_uploads_give_way_and_an_open_one_keeps_its_packs() {
     let world = World::with_store(StoreConfig { namespace_mib: 1, ..without_reserve() }).await;
-    world.create_at("/api/v1/namespaces", json!({"metadata": {"name": "other"}})).await;
-    // This older upload keeps the namespace's packs from the sweep.
-    assert_eq!(world.ask("PUT", &format!("{STORE}/uploads/{ID}"), r#"{"bytes": 5}"#).await.code, 200);
-    for (number, want) in [(1, 200), (2, 200), (3, 507)] {
-        assert_eq!(world.abort_upload("default", number).await, want, "upload {number}");
-    }
-    assert_eq!(world.abort_upload("other", 4).await, 200);
+    let open = format!("{STORE}/uploads/{ID}");
+    let digest = Pack::of(b"early").digest;
+    assert_eq!(world.ask("PUT", &open, r#"{"bytes": 5}"#).await.code, 200);
+    assert_eq!(world.ask("PUT", &format!("{open}/packs/{digest}"), "early").await.code, 200);
 
-    assert_eq!(world.ask("DELETE", &format!("{STORE}/trees/upload%3A{ID}"), "").await.code, 200);
-    assert_eq!(world.abort_upload("default", 5).await, 200);
+    for number in 1..=5 {
+        assert_eq!(world.abort_upload(number).await, 200, "upload {number}");
+        assert!(world.uploads.store.disk_bytes() <= 2 << 20, "the namespace has more than twice its quota");
+    }
+    let packs = world.uploads.store.packs_on_disk().await.unwrap();
+    assert!(packs.iter().any(|pack| pack.key.digest == digest));
 }
 
 #[tokio::test]

@@ -1,0 +1,94 @@
+//! Remembers which uploads need each pack. The log has no lists of packs, so a replica knows only what it was told
+//! since its start.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use muster_model::{DurationMs, Key, PackKey, TimeMs};
+
+/// How long a pack stays after its last use. A failed upload can resume, and a download can finish, within that time.
+pub const GRACE: DurationMs = DurationMs::from_secs(24 * 3600);
+
+/// An upload that has neither ended nor expired.
+#[derive(Clone, Copy)]
+pub struct OpenUpload {
+    /// Its start, or an earlier time.
+    pub since: TimeMs,
+    /// The size for which it was opened.
+    pub bytes: u64,
+}
+
+/// The packs that uploads have offered or sent to one replica.
+#[derive(Clone, Default)]
+pub struct Offers {
+    packs: BTreeMap<PackKey, Offer>,
+}
+
+#[derive(Clone, Default)]
+struct Offer {
+    last_time: TimeMs,
+    uploads: BTreeSet<Key>,
+    /// The last time at which a leader of an older release asked. It does not name the upload.
+    unnamed: Option<TimeMs>,
+}
+
+impl Offers {
+    /// Notes that an upload needs a pack.
+    pub fn note(&mut self, pack: PackKey, upload: Option<&Key>, now: TimeMs) {
+        let offer = self.packs.entry(pack).or_default();
+        offer.last_time = now;
+        match upload {
+            Some(upload) => offer.uploads.extend([upload.clone()]),
+            None => offer.unnamed = Some(now),
+        }
+    }
+
+    /// Returns the last time at which any upload needed a pack.
+    pub fn last_time(&self, pack: &PackKey) -> Option<TimeMs> {
+        self.packs.get(pack).map(|offer| offer.last_time)
+    }
+
+    /// Forgets what no sweep needs any more. `open` has the uploads of a state that was current at `as_of`.
+    pub fn forget_ended(&mut self, open: &BTreeMap<Key, OpenUpload>, as_of: TimeMs) {
+        self.packs.retain(|_, offer| {
+            // A later offer can come from an upload that the state lacks.
+            if offer.last_time < as_of {
+                offer.uploads.retain(|upload| open.contains_key(upload));
+            }
+            !offer.uploads.is_empty() || as_of.since(offer.last_time) < GRACE
+        });
+    }
+
+    /// Whether one of these uploads needs a pack.
+    pub(crate) fn is_held(&self, pack: &PackKey, open: &BTreeMap<Key, OpenUpload>) -> bool {
+        let Some(offer) = self.packs.get(pack) else { return false };
+        if offer.uploads.iter().any(|upload| open.contains_key(upload)) {
+            return true;
+        }
+        let Some(time) = offer.unnamed else { return false };
+        open.iter().any(|(key, upload)| key.namespace == pack.namespace && upload.since <= time)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use muster_model::ContentDigest;
+
+    use super::*;
+
+    #[test]
+    fn an_offer_is_forgotten_a_day_later_unless_its_upload_is_open() {
+        let pack = PackKey::new("team", ContentDigest([1; 32]));
+        let upload = Key::upload("team", "slow");
+        let open = BTreeMap::from([(upload.clone(), OpenUpload { since: TimeMs(1), bytes: 1 })]);
+        let offered = TimeMs(10);
+        let mut offers = Offers::default();
+        offers.note(pack.clone(), Some(&upload), offered);
+
+        offers.forget_ended(&BTreeMap::new(), TimeMs(0));
+        assert!(offers.is_held(&pack, &open), "the state was older than the upload");
+        offers.forget_ended(&open, offered.plus(GRACE));
+        assert!(offers.is_held(&pack, &open), "the upload takes longer than a day");
+        offers.forget_ended(&BTreeMap::new(), offered.plus(GRACE));
+        assert_eq!(offers.last_time(&pack), None);
+    }
+}
