@@ -52,13 +52,13 @@ pub fn restore(
         fs::remove_dir_all(&unfinished)?;
     }
     let founders: Vec<u64> = (1..=controllers as u64).collect();
+    let mut places = Vec::new();
     for i in 0..controllers {
         let data_dir = unfinished.join(controller_name(i));
         private_dir(&data_dir)?;
-        backup
-            .lay(&RestoreTarget { data_dir, id: i as u64 + 1, founders: founders.clone() })
-            .map_err(|error| state(&format!("{error:#}")))?;
+        places.push(RestoreTarget { data_dir, id: i as u64 + 1, founders: founders.clone() });
     }
+    backup.lay(&places).map_err(|error| state(&format!("{error:#}")))?;
     super::lost_members::mark(backup, dir)?;
     write_by_rename(&id, backup.label.cluster_id.as_bytes(), 0o600)?;
     fs::rename(&unfinished, &replicas)?;

@@ -79,7 +79,7 @@ async fn restore_one(args: &RestoreArgs, file: &Path) -> anyhow::Result<(Found, 
     let found = find(args, Some(&config.cluster_id), &config.data_dir).await?;
     let keys = args.secrets_key.clone().unwrap_or_else(|| config.key_file());
     found.backup.check_keys(&keys).map_err(unusable)?;
-    found.backup.lay(&RestoreTarget::of(&config)?).map_err(unusable)?;
+    found.backup.lay(&[RestoreTarget::of(&config)?]).map_err(unusable)?;
 
     let mut next = format!("muster controller --config {}", file.display());
     if let Some(name) = &args.name {

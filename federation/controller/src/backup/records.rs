@@ -16,8 +16,11 @@ use aws_lc_rs::digest;
 use muster_files::{PACK_BYTES_MAX, Pack, PackKey};
 use muster_kubeapi::validate::names;
 
+use crate::config::STORE_FOLDER;
 use crate::history::ExportedFile;
 
+/// The folder of the history until the restore is complete.
+pub(super) const UNFINISHED_HISTORY: &str = "history.restoring";
 const NAME_BYTES: usize = 64;
 const HASH_START: usize = NAME_BYTES + 4;
 /// The size of a record without its pack.
@@ -66,27 +69,30 @@ impl RecordCheck {
     }
 }
 
-/// Writes all records into the folder of a store and the empty folder of a history.
-pub(super) fn unpack(mut records: impl BufRead, store: &Path, history: &Path) -> anyhow::Result<()> {
-    while let Some((name, pack)) = next_record(&mut records)? {
+/// Writes all records into each of the data folders. They are read and hashed only once, which takes most of the time.
+pub(super) fn unpack(mut records: impl BufRead, data_dirs: &[&Path]) -> anyhow::Result<()> {
+    while let Some((name, bytes)) = next_record(&mut records)? {
         let is_history = ExportedFile::is_path(&name);
-        let path = if is_history {
-            history.join(name)
+        let relative = if is_history {
+            Path::new(UNFINISHED_HISTORY).join(name)
         } else {
-            store.join(name).join(Pack::of(&pack).digest.to_string().trim_start_matches("sha256:"))
+            let digest = Pack::of(&bytes).digest.to_string();
+            Path::new(STORE_FOLDER).join(name).join(digest.trim_start_matches("sha256:"))
         };
-        fs::create_dir_all(path.with_file_name(""))?;
-        File::options()
-            .create(true)
-            .write(true)
-            .append(is_history)
-            .truncate(!is_history)
-            .open(path)?
-            .write_all(&pack)?;
+        let mut options = File::options();
+        options.create(true).write(true).append(is_history).truncate(!is_history);
+        for data_dir in data_dirs {
+            let path = data_dir.join(&relative);
+            fs::create_dir_all(path.with_file_name(""))?;
+            options.open(path)?.write_all(&bytes)?;
+        }
     }
-    // One sync for all files is much faster than one for each.
-    for folder in [store, history].into_iter().filter(|folder| folder.exists()) {
-        nix::unistd::syncfs(File::open(folder)?)?;
+    // One sync for all files is much faster than one for each. The store can be a disk of its own.
+    for data_dir in data_dirs {
+        let folders = [STORE_FOLDER, UNFINISHED_HISTORY].map(|name| data_dir.join(name));
+        for folder in folders.iter().filter(|folder| folder.exists()) {
+            nix::unistd::syncfs(File::open(folder)?)?;
+        }
     }
     Ok(())
 }

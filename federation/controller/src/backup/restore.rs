@@ -14,16 +14,17 @@ use muster_proto::log;
 
 use super::check::Check;
 use super::lacks::{self, PacksInFile};
-use super::{Label, records, write_state};
-use crate::config::{ControllerConfig, GROUP_FILE, KnownReplicas, STORE_FOLDER};
+use super::records::{self, UNFINISHED_HISTORY};
+use super::{Label, write_state};
+use crate::config::{ControllerConfig, GROUP_FILE, KnownReplicas};
 use crate::identity::authorities::{AuthoritySet, authority_key, write_sealed};
 use crate::random::token_hash;
 use crate::secrets::{Vault, write_private};
 
 /// Size of the read buffer.
 const PART: usize = 1 << 20;
-/// The folder of the history until the restore is complete.
-const UNFINISHED_HISTORY: &str = "history.restoring";
+/// The folder of the log until the restore is complete. A replica that found a partial one would bootstrap an empty hub.
+const UNFINISHED_LOG: &str = "raft.restoring";
 
 /// A backup that has been read and verified.
 pub struct Backup {
@@ -122,11 +123,25 @@ impl Backup {
         Ok(())
     }
 
-    /// Makes the data folder of one replica. All replicas must be made from the same file before the first is started.
+    /// Makes the data folders of replicas. All replicas must be made from the same file before the first is started.
     ///
     /// # Errors
-    /// The folder holds a hub already, or the disk refused.
-    pub fn lay(&self, place: &RestoreTarget) -> anyhow::Result<()> {
+    /// A folder holds a hub already, or the disk refused.
+    pub fn lay(&self, places: &[RestoreTarget]) -> anyhow::Result<()> {
+        for place in places {
+            self.prepare(place)?;
+        }
+        let data_dirs: Vec<&Path> = places.iter().map(|place| place.data_dir.as_path()).collect();
+        let all = self.records(self.label.store_bytes + self.label.history_bytes)?;
+        records::unpack(all, &data_dirs).context("the store or the history cannot be restored")?;
+        for place in places {
+            self.lay_log(place)?;
+        }
+        Ok(())
+    }
+
+    /// Checks a target, removes the remains of an earlier try, and writes the small files.
+    fn prepare(&self, place: &RestoreTarget) -> anyhow::Result<()> {
         let folder = &place.data_dir;
         for part in ["raft", "history"] {
             if folder.join(part).exists() {
@@ -136,21 +151,28 @@ impl Backup {
                 );
             }
         }
-        let replica = ReplicaId::new(place.id).context("replicas: id 0")?;
-        let founders: Vec<ReplicaId> = place.founders.iter().filter_map(|id| ReplicaId::new(*id)).collect();
-        ensure!(founders.contains(&replica), "the replica is not among the founders");
-        let group = self.group_of(&place.founders);
-        // Use a temporary name until complete: a replica that found a partial folder would bootstrap an empty hub.
-        let unfinished = folder.join("raft.restoring");
-        if unfinished.exists() {
-            fs::remove_dir_all(&unfinished)?;
+        ensure!(place.id != 0, "replicas: id 0");
+        ensure!(place.founders.contains(&place.id), "the replica is not among the founders");
+        for unfinished in [UNFINISHED_LOG, UNFINISHED_HISTORY].map(|name| folder.join(name)) {
+            if unfinished.exists() {
+                fs::remove_dir_all(&unfinished)?;
+            }
         }
         let sealed = self.state.get(&authority_key()).context("the backup holds no certificate authority")?;
         write_sealed(&folder.join("authority.sealed"), &sealed.document)?;
+        let group = self.group_of(&place.founders);
         write_private(&folder.join(GROUP_FILE), format!("{group:032x}\n").as_bytes())?;
         KnownReplicas::forget(folder)?;
-        self.lay_packs(folder)?;
-        let identity = Identity { cluster: ClusterId(group), replica };
+        Ok(())
+    }
+
+    /// Writes the log, which completes a folder.
+    fn lay_log(&self, place: &RestoreTarget) -> anyhow::Result<()> {
+        let folder = &place.data_dir;
+        let replica = ReplicaId::new(place.id).context("replicas: id 0")?;
+        let founders: Vec<ReplicaId> = place.founders.iter().filter_map(|id| ReplicaId::new(*id)).collect();
+        let identity = Identity { cluster: ClusterId(self.group_of(&place.founders)), replica };
+        let unfinished = folder.join(UNFINISHED_LOG);
         let mut store = SegmentLogStore::open(&SegmentOptions::new(&unfinished, identity))?;
         log_store::found(&mut store, Membership::of_voters(founders), |out| {
             write_state(&self.state, true, out)
@@ -161,16 +183,6 @@ impl Backup {
         }
         fs::rename(&unfinished, folder.join("raft"))?;
         Ok(File::open(folder)?.sync_all()?)
-    }
-
-    fn lay_packs(&self, data_dir: &Path) -> anyhow::Result<()> {
-        let history = data_dir.join(UNFINISHED_HISTORY);
-        if history.exists() {
-            fs::remove_dir_all(&history)?;
-        }
-        let all = self.records(self.label.store_bytes + self.label.history_bytes)?;
-        records::unpack(all, &data_dir.join(STORE_FOLDER), &history)
-            .context("the store or the history cannot be restored")
     }
 
     /// Returns a reader of so many bytes of the records.

@@ -107,7 +107,7 @@ fn packs_are_checked_and_restored() {
 
     std::fs::write(&file, bytes).unwrap();
     let place = RestoreTarget { data_dir: folder.path().join("hub"), id: 1, founders: vec![1] };
-    Backup::read(&file).unwrap().lay(&place).unwrap();
+    Backup::read(&file).unwrap().lay(std::slice::from_ref(&place)).unwrap();
     let pack = "store/team/ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
     assert_eq!(std::fs::read(place.data_dir.join(pack)).unwrap(), b"abc");
 }
@@ -134,8 +134,8 @@ fn a_new_hub_begins_with_the_state_of_the_backup() {
     assert!(backup.check_keys(&other).unwrap_err().to_string().contains("sealing key"));
 
     let place = RestoreTarget { data_dir: folder.path().join("hub"), id: 1, founders: vec![1] };
-    backup.lay(&place).unwrap();
-    let again = backup.lay(&place).unwrap_err().to_string();
+    backup.lay(std::slice::from_ref(&place)).unwrap();
+    let again = backup.lay(std::slice::from_ref(&place)).unwrap_err().to_string();
     assert!(again.contains("holds a hub already"), "{again}");
 
     let history = History::start(&folder.path().join("history"), HistoryConfig::default()).unwrap();

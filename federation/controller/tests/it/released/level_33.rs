@@ -56,7 +56,7 @@ async fn a_hub_from_the_backup_has_the_same_files() {
     let release = Release::open(RELEASE);
     let backup = release.backup();
     let folder = TempDir::new().unwrap();
-    backup.lay(&RestoreTarget { data_dir: folder.path().to_owned(), id: 1, founders: vec![1] }).unwrap();
+    backup.lay(&[RestoreTarget { data_dir: folder.path().to_owned(), id: 1, founders: vec![1] }]).unwrap();
     assert_eq!(stored_files(backup.state(), &folder.path().join("store")).await, FILES);
 }
 
