@@ -142,12 +142,15 @@ fn type_of(value: &Value) -> &'static str {
     }
 }
 
-/// A further type breaks clients as a lost one does, unless the field was always null and so had no type yet. A further
-/// null is allowed, because a list may by timing have an element whose optional field is not set yet.
+/// A further type breaks clients as a lost one does, unless the field was always null and so had no type yet. Null
+/// itself may come and go, because timing decides whether an optional field is set.
 fn is_compatible(old: &BTreeSet<String>, new: &BTreeSet<String>) -> bool {
-    let was_always_null = old.iter().all(|name| name == "null");
-    let has_further_type = new.difference(old).any(|name| name != "null");
-    new.is_superset(old) && (was_always_null || !has_further_type)
+    let old_types = without_null(old);
+    old_types.is_empty() || old_types == without_null(new)
+}
+
+fn without_null(types: &BTreeSet<String>) -> Vec<&String> {
+    types.iter().filter(|name| *name != "null").collect()
 }
 
 /// Returns whether the lines of a container's contents say all that its own line would.
@@ -207,6 +210,8 @@ mod tests {
         check(&json!({"a": 1}), &json!({"a": 2, "b": "new"}), &expect![""]);
         check(&json!({"a": []}), &json!({"a": [{"b": 1}]}), &expect![""]);
         check(&json!([{"a": null}]), &json!([{"a": null}, {"a": 1}]), &expect![""]);
+        check(&json!({"a": null}), &json!({"a": 0.5}), &expect![""]);
+        check(&json!([null, 1]), &json!([1]), &expect![""]);
         check(&json!({"labels": {"a": "x"}}), &json!({"labels": {"b": "y"}}), &expect![""]);
     }
 
