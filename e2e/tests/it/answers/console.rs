@@ -1,7 +1,7 @@
 //! The scenario of the console's views.
 
 use muster_e2e::local::job;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::jobs::submit;
 use super::recorder::{Recorder, any_has};
@@ -16,14 +16,16 @@ async fn views_of_the_console_keep_their_fields() {
     train["spec"]["completions"] = json!(1);
     submit(&recorder, &train).await;
     submit(&recorder, &job("too-large", "true", 100)).await;
-    recorder.wait_for_route("namespaces/default/jobs/train", |job| job["indexes"]["running"] == "0").await;
+    // The hub hears of the pod and of the attempt's start in separate messages.
+    let has_started = |job: &Value| job["indexes"]["running"] == "0" && job["startedAt"].is_string();
+    recorder.wait_for_route("namespaces/default/jobs/train", has_started).await;
+    recorder.wait_for_route("jobs", |list| list["states"]["Running"] == 1).await;
     recorder.wait_for_route("overview", |overview| any_has(&overview["attention"], "/object")).await;
     for path in [
         "search?text=train",
         "budgets",
         "fleet",
         "clusters/site",
-        "jobs",
         "jobs/rows?ids=Job/default/train",
         "actions?kind=Job&namespace=default&name=train",
         "namespaces/default/templates",

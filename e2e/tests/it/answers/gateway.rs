@@ -1,7 +1,7 @@
 //! The scenario of gateways: a report, a review of callers, and the list of Services.
 
 use muster_e2e::local::web;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::recorder::Recorder;
 
@@ -11,7 +11,8 @@ async fn answers_about_services_keep_their_fields() {
     let pod = web::pod(env!("CARGO_BIN_EXE_bench").as_ref(), "one");
     recorder.federation.create("/api/v1/namespaces/default/pods", &pod).await;
     recorder.federation.create("/api/v1/namespaces/default/services", &web::service()).await;
-    recorder.wait_for_route("services", |list| list["services"][0]["ready"] == 1).await;
+    let is_served = |service: &Value| service["ready"] == 1 && service["url"].is_string();
+    recorder.wait_for_route("services", |list| is_served(&list["services"][0])).await;
     recorder.verb("services").await;
     let stored = recorder.federation.get("/apis/muster.sh/v1alpha1/gateways/local").await.unwrap();
     recorder

@@ -2,7 +2,6 @@
 
 use std::fs;
 
-use http::Method;
 use jiff::{SignedDuration, Timestamp};
 use muster_e2e::local::{job, jobs_path};
 use serde_json::{Value, json};
@@ -69,7 +68,8 @@ async fn plan_on_idle_members(recorder: &mut Recorder) {
         spread_job("wide", 10),
         queued(job("in-queue", SLEEP, 2), "vision"),
     ];
-    plan(recorder, &jobs).await;
+    // A busy hub leaves estimates out.
+    plan(recorder, &jobs, |plans| any_has(&plans["jobs"], "/estimate/endSummary")).await;
 }
 
 async fn finish_jobs(recorder: &mut Recorder) {
@@ -106,7 +106,7 @@ async fn exceed_quota(recorder: &mut Recorder) {
     explain(recorder, "borrower", |why| why["phase"] == "Running").await;
 
     let over_quota = queued(job("over-quota", SLEEP, 2), "vision");
-    plan(recorder, &[over_quota.clone(), queued(job("owner", SLEEP, 4), "speech")]).await;
+    plan(recorder, &[over_quota.clone(), queued(job("owner", SLEEP, 4), "speech")], |_| true).await;
     submit(recorder, &over_quota).await;
     explain(recorder, "over-quota", |why| any_has(&why["queue"]["missing"], "/needed")).await;
 }
@@ -147,7 +147,8 @@ async fn import_prices(recorder: &mut Recorder) {
 
 async fn preempt(recorder: &mut Recorder) {
     submit(recorder, &queued(job("owner", SLEEP, 4), "speech")).await;
-    explain(recorder, "owner", |why| why["phase"] == "Reserved").await;
+    explain(recorder, "owner", |why| why["phase"] == "Reserved" && why["estimate"]["endSummary"].is_string())
+        .await;
     explain(recorder, "borrower", |why| why["phase"] == "Stopping" && why["evicted"].is_string()).await;
     recorder.verb("get workloads").await;
     recorder.run("queue create stopped --gpus 1").await;
@@ -155,20 +156,24 @@ async fn preempt(recorder: &mut Recorder) {
 }
 
 async fn show_overviews(recorder: &mut Recorder) {
-    recorder.wait_for_route("queue", |queue| any_has(&queue["reserved"], "/queue")).await;
+    let has_estimates = |queue: &Value| {
+        any_has(&queue["reserved"], "/estimate/endSummary") && any_has(&queue["jobs"], "/estimate/endSummary")
+    };
+    recorder.wait_for_route("queue", has_estimates).await;
+    recorder.wait_for_verb("queue", has_estimates).await;
     for path in ["quotas", "top", "cost?by=job", "events"] {
         recorder.get(path).await;
     }
-    for line in ["queue", "queue list", "queue tree", "top", "cost --by job", "events", "status"] {
+    for line in ["queue list", "queue tree", "top", "cost --by job", "events", "status"] {
         recorder.verb(line).await;
     }
 }
 
-async fn plan(recorder: &mut Recorder, jobs: &[Value]) {
+async fn plan(recorder: &mut Recorder, jobs: &[Value], is_ready: fn(&Value) -> bool) {
     let list = json!({"apiVersion": "v1", "kind": "List", "items": jobs});
-    recorder.send(&Method::POST, REVIEWS, Some(&list)).await;
+    recorder.wait_for_review(REVIEWS, &list, is_ready).await;
     fs::write(recorder.path("plan.json"), list.to_string()).unwrap();
-    recorder.verb("plan -f plan.json").await;
+    recorder.wait_for_verb("plan -f plan.json", is_ready).await;
 }
 
 /// Records the explanation of a job, from the route and from the verb, once it meets the condition.

@@ -88,6 +88,13 @@ impl Recorder {
         self.add_route(&Method::POST, &path, &answer);
     }
 
+    /// Repeats a POST that changes nothing, and records only the first answer that meets the condition.
+    pub async fn wait_for_review(&mut self, path: &str, body: &Value, is_ready: impl Fn(&Value) -> bool) {
+        let ask = async || self.request(&Method::POST, path, Some(body)).await;
+        let answer = wait_for_answer(path, ask, is_ready).await;
+        self.add_route(&Method::POST, path, &answer);
+    }
+
     /// Records one request, which must succeed.
     pub async fn send(&mut self, method: &Method, path: &str, body: Option<&Value>) -> Value {
         let answer = self.request(method, path, body).await;
