@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::quantity::units;
+use muster_model::quantity::units;
 
 /// Parts of the names of attributes that identify one device, in lower case.
 const IDENTIFYING: [&str; 6] = ["uuid", "serial", "index", "minor", "pci", "numa"];
@@ -109,5 +109,5 @@ fn by_domain<T>(driver: &str, values: &Value, read: impl Fn(&Value) -> Option<T>
 }
 
 pub(crate) fn whole(quantity: &str) -> Option<i64> {
-    i64::try_from(units(quantity)?).ok()
+    i64::try_from(units(quantity).ok()?).ok()
 }

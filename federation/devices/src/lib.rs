@@ -4,7 +4,6 @@
 
 mod count;
 mod device;
-pub mod quantity;
 mod selector;
 
 pub use count::{Count, FleetDevices, Offered};

@@ -63,6 +63,7 @@ mod notifier;
 mod object;
 mod pack;
 mod placement_spec;
+pub mod quantity;
 mod queue_status;
 mod quota;
 mod quota_amount;

@@ -19,6 +19,24 @@ impl DurationMs {
     /// One hour, the unit of prices.
     pub const HOUR: DurationMs = DurationMs(3_600_000);
 
+    /// Parses whole numbers with the units `d`, `h`, `m`, `s` and `ms`, such as `1h30m`. `None` if the text has another
+    /// format, or overflows.
+    pub fn parse(text: &str) -> Option<DurationMs> {
+        let mut rest = text;
+        let mut total_ms: u64 = 0;
+        loop {
+            let (number, tail) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit())?);
+            let unit_end = tail.find(|c: char| c.is_ascii_digit()).unwrap_or(tail.len());
+            let (unit, tail) = tail.split_at(unit_end);
+            let part_ms = number.parse::<u64>().ok()?.checked_mul(unit_ms(unit)?)?;
+            total_ms = total_ms.checked_add(part_ms)?;
+            if tail.is_empty() {
+                return Some(DurationMs(total_ms));
+            }
+            rest = tail;
+        }
+    }
+
     /// The two largest units of the duration, in whole seconds: `1h`, `1h30m`, `11m27s`, `0s`.
     pub fn short(self) -> String {
         let seconds = self.0 / 1000;
@@ -34,6 +52,17 @@ impl DurationMs {
             .map(|(amount, unit)| format!("{amount}{unit}"))
             .collect();
         if text.is_empty() { "0s".to_owned() } else { text }
+    }
+}
+
+fn unit_ms(unit: &str) -> Option<u64> {
+    match unit {
+        "ms" => Some(1),
+        "s" => Some(1_000),
+        "m" => Some(60_000),
+        "h" => Some(3_600_000),
+        "d" => Some(86_400_000),
+        _ => None,
     }
 }
 

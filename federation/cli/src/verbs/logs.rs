@@ -78,25 +78,13 @@ impl Prefix {
 
 /// Parses a duration such as `90s`, `10m`, `1h30m` or `2d`.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("{text:?} is not a duration; write it as 90s, 10m or 1h");
-    let mut seconds = 0_u64;
-    let mut rest = text;
-    while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit()).ok_or_else(wrong)?;
-        let number: u64 = rest[..digits].parse().map_err(|_| wrong())?;
-        let unit = rest[digits..].chars().next().ok_or_else(wrong)?;
-        let unit_seconds = match unit {
-            's' => 1,
-            'm' => 60,
-            'h' => 3_600,
-            'd' => 86_400,
-            _ => return Err(wrong()),
-        };
-        seconds =
-            number.checked_mul(unit_seconds).and_then(|part| seconds.checked_add(part)).ok_or_else(wrong)?;
-        rest = &rest[digits + unit.len_utf8()..];
+    match muster_model::DurationMs::parse(text) {
+        // Most flags become whole seconds in a request, which would drop a fraction.
+        Some(duration) if duration.0 > 0 && duration.0.is_multiple_of(1000) => {
+            Ok(Duration::from_millis(duration.0))
+        }
+        _ => Err(format!("{text:?} is not a duration; write it as 90s, 10m or 1h")),
     }
-    if seconds == 0 { Err(wrong()) } else { Ok(Duration::from_secs(seconds)) }
 }
 
 /// Options of a log request.
@@ -289,7 +277,7 @@ mod tests {
     fn durations() {
         assert_eq!(parse_duration("90s"), Ok(Duration::from_secs(90)));
         assert_eq!(parse_duration("1h30m"), Ok(Duration::from_secs(5400)));
-        for wrong in ["", "0s", "5", "5x", "-1s", "1.5h", "99999999999999999999s", "ää"] {
+        for wrong in ["", "0s", "5", "5x", "-1s", "1.5h", "500ms", "99999999999999999999s", "ää"] {
             assert!(parse_duration(wrong).is_err(), "{wrong}");
         }
     }

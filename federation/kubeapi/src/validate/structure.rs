@@ -156,7 +156,7 @@ impl<'a> Walk<'a> {
     }
 
     fn quantity(&mut self, value: &Value) {
-        if !quantity::text_of(value).is_some_and(|text| is_quantity(&text)) {
+        if !quantity::text_of(value).is_some_and(|text| quantity::is_well_formed(&text)) {
             let rule =
                 "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'";
             self.push_wrong(rule.to_owned(), FieldError::invalid(self.path(), value, rule));
@@ -233,22 +233,6 @@ fn fits(ty: &Type, value: &Value) -> bool {
 
 fn is_money(ty: &Type) -> bool {
     matches!(ty, Type::String(format) if format == "money")
-}
-
-/// Syntax of a quantity: sign, digits with at most one point, and a suffix or an exponent.
-fn is_quantity(text: &str) -> bool {
-    let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
-    let digits = unsigned.len() - unsigned.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.').len();
-    let (number, suffix) = unsigned.split_at(digits);
-    if number.matches('.').count() > 1 || !number.contains(|c: char| c.is_ascii_digit()) {
-        return false;
-    }
-    let units = ["", "n", "u", "m", "k", "M", "G", "T", "P", "E", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
-    units.contains(&suffix)
-        || suffix.strip_prefix(['e', 'E']).is_some_and(|exponent| {
-            let digits = exponent.strip_prefix(['+', '-']).unwrap_or(exponent);
-            !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit())
-        })
 }
 
 /// Names the given value's type as Go's decoder does. A number that does not fit an integer field includes its text.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use muster_devices::quantity::units;
+use muster_model::quantity::units;
 use muster_model::{
     GPU_RESOURCES, GpuModel, Notice, PodRoom, Resources, Taint, TaintEffect, gpu_product, is_device,
     is_extended, resource_label,
@@ -151,7 +151,7 @@ impl NodeView {
 
 /// Returns the Node's pod limit, if its kubelet reports one.
 fn pods(list: &BTreeMap<String, Quantity>) -> Option<u32> {
-    let pods = units(&list.get("pods")?.0)?;
+    let pods = units(&list.get("pods")?.0).ok()?;
     Some(u32::try_from(pods).unwrap_or(u32::MAX))
 }
 
@@ -169,7 +169,7 @@ fn other_resources(node: &Node, device: Option<&str>) -> impl Iterator<Item = (A
         .flatten()
         .filter(move |(name, _)| is_extended(name) && device != Some(&***name));
     others.filter_map(|(name, quantity)| {
-        let count = units(&quantity.0).filter(|count| *count > 0)?;
+        let count = units(&quantity.0).ok().filter(|count| *count > 0)?;
         Some((resource_label(name), count.to_string().into()))
     })
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::{Container, ContainerStatus, Pod, PodStatus};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use muster_devices::quantity::{milli, units};
+use muster_model::quantity::{milli, units};
 use muster_model::{Resources, is_device};
 
 /// Amounts of a list, or of a Pod: CPU and memory, and devices by the name of their resource.
@@ -112,12 +112,13 @@ fn of_container(container: &Container, status: Option<&ContainerStatus>, is_refu
 
 /// CPU, memory and devices of a list of resources.
 pub(super) fn of_list(list: &BTreeMap<String, Quantity>) -> Amounts {
-    let quantity = |name: &str| list.get(name).map(|quantity| quantity.0.as_str());
+    // The API server has validated the values.
+    let text = |name: &str| list.get(name).map_or("0", |quantity| quantity.0.as_str());
     let devices = list.iter().filter(|(name, _)| is_device(name));
-    let devices = devices.filter_map(|(name, quantity)| Some((name.clone(), units(&quantity.0)?)));
+    let devices = devices.filter_map(|(name, quantity)| Some((name.clone(), units(&quantity.0).ok()?)));
     Amounts {
-        cpu_milli: quantity("cpu").and_then(milli).unwrap_or(0),
-        memory_bytes: quantity("memory").and_then(units).unwrap_or(0),
+        cpu_milli: milli(text("cpu")).unwrap_or(0),
+        memory_bytes: units(text("memory")).unwrap_or(0),
         devices: devices.filter(|(_, amount)| *amount > 0).collect(),
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use muster_model::quantity;
 use serde_json::Value;
 
 use crate::backend::error::{BackendError, RefusalReason};
@@ -80,7 +81,8 @@ impl<'a> Fields<'a> {
         let Some(value) = self.given(name) else { return Ok(None) };
         let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         let path = format!("{}.{name}", self.path);
-        parse_bytes(&text).map(Some).ok_or_else(|| malformed(&path, "not a quantity of bytes such as 64Mi"))
+        let bytes = quantity::units(&text);
+        bytes.map(Some).map_err(|_| malformed(&path, "not a quantity of bytes such as 64Mi"))
     }
 
     pub(crate) fn texts(&self, name: &str) -> Result<Vec<&'a str>, BackendError> {
@@ -117,61 +119,23 @@ pub(crate) fn malformed(field: &str, message: &str) -> BackendError {
     refuse(RefusalReason::Malformed, field, message)
 }
 
-/// A quantity of bytes in whole units, rounded up: `1.5Gi`, `64Mi`, `1000`, `1e3`.
-pub(crate) fn parse_bytes(text: &str) -> Option<u64> {
-    const UNITS: [(&str, u128); 13] = [
-        ("Ki", 1 << 10),
-        ("Mi", 1 << 20),
-        ("Gi", 1 << 30),
-        ("Ti", 1 << 40),
-        ("Pi", 1 << 50),
-        ("Ei", 1 << 60),
-        ("k", 1_000),
-        ("M", 1_000_000),
-        ("G", 1_000_000_000),
-        ("T", 1_000_000_000_000),
-        ("P", 1_000_000_000_000_000),
-        ("E", 1_000_000_000_000_000_000),
-        ("", 1),
-    ];
-    let digits = text.len() - text.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.').len();
-    let (number, suffix) = text.split_at(digits);
-    let unit = match suffix.strip_prefix(['e', 'E']).and_then(|power| power.parse::<u32>().ok()) {
-        Some(power) => 10u128.checked_pow(power)?,
-        None => UNITS.iter().find(|(name, _)| *name == suffix)?.1,
-    };
-    let (whole, decimals) = number.split_once('.').unwrap_or((number, ""));
-    if whole.len() + decimals.len() == 0 || decimals.len() > 18 {
-        return None;
-    }
-    let scale = 10u128.pow(u32::try_from(decimals.len()).ok()?);
-    let digits: u128 = format!("{whole}{decimals}").parse().ok()?;
-    u64::try_from(digits.checked_mul(unit)?.div_ceil(scale)).ok()
-}
-
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
-    fn quantities_of_bytes_are_whole_and_rounded_up() {
-        let table = [
-            ("1Mi", Some(1 << 20)),
-            ("1.5Ki", Some(1536)),
-            ("1000", Some(1000)),
-            ("2k", Some(2000)),
-            ("1e3", Some(1000)),
-            ("0.1", Some(1)),
-            ("12E", Some(12_000_000_000_000_000_000)),
+    fn bytes_are_read_in_the_spelling_that_the_hub_stores() {
+        for (written, expected) in [
+            ("64Mi", Some(64 << 20)),
+            ("1.1Gi", Some(1_181_116_007)),
+            ("0.3Gi", Some(322_122_548)),
             ("99E", None),
-            ("", None),
-            ("Mi", None),
-            ("1.2.3", None),
-            ("-1", None),
-            ("1 Mi", None),
-        ];
-        for (text, want) in table {
-            assert_eq!(parse_bytes(text), want, "{text}");
+        ] {
+            let template = json!({"sizeLimit": quantity::canonical(written)});
+            let bytes = Fields::template(&template).bytes("sizeLimit");
+            assert_eq!(bytes.ok(), expected.map(Some), "{written}");
         }
     }
 }

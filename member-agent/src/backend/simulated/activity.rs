@@ -25,7 +25,7 @@ impl Activity {
         let mut phases = Vec::new();
         for (position, phase) in text.split(',').map(str::trim).enumerate() {
             let (percent, lasts) = match phase.split_once(':') {
-                Some((percent, lasts)) => (percent, duration(lasts)?),
+                Some((percent, lasts)) => (percent, DurationMs::parse(lasts)?),
                 None if position + 1 == count => (phase, DurationMs(0)),
                 None => return None,
             };
@@ -49,13 +49,6 @@ impl Activity {
         }
         self.0.last()?.percent
     }
-}
-
-/// Parses a whole number with one unit.
-fn duration(text: &str) -> Option<DurationMs> {
-    let mut units = [('s', 1), ('m', 60), ('h', 3_600)].into_iter();
-    let (number, seconds) = units.find_map(|(unit, seconds)| Some((text.strip_suffix(unit)?, seconds)))?;
-    Some(DurationMs::from_secs(number.parse::<u64>().ok()?.checked_mul(seconds)?))
 }
 
 #[cfg(test)]

@@ -12,34 +12,12 @@ const TIME_RULE: &str = "must be an RFC 3339 time such as 2026-01-31T09:30:00Z";
 const MONEY_NUMBER: &str = "must be a decimal string such as \"12.34\": a JSON number is a binary fraction, which cannot hold most \
                             amounts of money exactly; put it in quotes";
 
-/// A duration: whole numbers with units `d`, `h`, `m`, `s`, `ms`, one after the other.
+/// Parses a duration with [`DurationMs::parse`].
 ///
 /// # Errors
 /// The text has another format, or overflows 64 bits of milliseconds.
 pub fn parse_duration(text: &str) -> Result<DurationMs, &'static str> {
-    let (mut rest, mut total_ms) = (text, 0_u64);
-    while !rest.is_empty() {
-        let digits = rest.len() - rest.trim_start_matches(|c: char| c.is_ascii_digit()).len();
-        let (number, behind) = rest.split_at(digits);
-        let letters = behind.len() - behind.trim_start_matches(|c: char| c.is_ascii_alphabetic()).len();
-        let (unit, behind) = behind.split_at(letters);
-        let unit_ms = unit_ms(unit).ok_or(DURATION_RULE)?;
-        let part = number.parse::<u64>().ok().and_then(|n| n.checked_mul(unit_ms));
-        total_ms = part.and_then(|part| total_ms.checked_add(part)).ok_or(DURATION_RULE)?;
-        rest = behind;
-    }
-    if text.is_empty() { Err(DURATION_RULE) } else { Ok(DurationMs(total_ms)) }
-}
-
-fn unit_ms(unit: &str) -> Option<u64> {
-    match unit {
-        "ms" => Some(1),
-        "s" => Some(1_000),
-        "m" => Some(60_000),
-        "h" => Some(3_600_000),
-        "d" => Some(86_400_000),
-        _ => None,
-    }
+    DurationMs::parse(text).ok_or(DURATION_RULE)
 }
 
 /// An RFC 3339 time, not before 1970.
