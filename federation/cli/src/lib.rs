@@ -16,6 +16,7 @@ mod up;
 mod verbs;
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use muster_model::level::FEATURE_LEVEL;
@@ -25,6 +26,9 @@ use crate::exit::Exit;
 
 /// The soft limit on open files that the executable asks for.
 const OPEN_FILES: u64 = 65_536;
+/// How long a replica's blocking thread waits for more work. Idle threads take tasks in turn, so with Tokio's 10 s a
+/// trickle of reads keeps all threads of a burst alive, and the allocator holds a few MiB for each.
+const IDLE_THREAD_TIME: Duration = Duration::from_millis(200);
 
 /// One queue for all your GPU clusters.
 #[derive(Parser)]
@@ -121,7 +125,11 @@ fn allow_more_open_files() -> nix::Result<()> {
 fn run(command: Command) -> anyhow::Result<ExitCode> {
     // A sandbox may forbid it, and most commands need few files.
     let _ = allow_more_open_files();
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    if matches!(command, Command::Controller(_)) {
+        builder.thread_keep_alive(IDLE_THREAD_TIME);
+    }
+    let runtime = builder.enable_all().build()?;
     let done = runtime.block_on(async {
         match command {
             Command::Up(args) => up::run(args).await,
