@@ -1,5 +1,6 @@
-//! Remembers which uploads need each pack. The log has no lists of packs, so a replica knows only what it was told
-//! since its start.
+//! Each replica records which uploads need a pack, so that its sweep keeps the packs of open uploads.
+//!
+//! The record is only in memory, and a restart empties it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,9 +12,9 @@ pub const GRACE: DurationMs = DurationMs::from_secs(24 * 3600);
 /// An upload that has neither ended nor expired.
 #[derive(Clone, Copy)]
 pub struct OpenUpload {
-    /// Its start, or an earlier time.
+    /// The upload's start, or an earlier time if the replica missed that.
     pub since: TimeMs,
-    /// The size for which it was opened.
+    /// The size that the client announced.
     pub bytes: u64,
 }
 
@@ -27,12 +28,12 @@ pub struct Offers {
 struct Offer {
     last_time: TimeMs,
     uploads: BTreeSet<Key>,
-    /// The last time at which a leader of an older release asked. It does not name the upload.
+    /// The time of the last request without an upload's name. Leaders of older releases send no name.
     unnamed: Option<TimeMs>,
 }
 
 impl Offers {
-    /// Notes that an upload needs a pack.
+    /// Records that an upload needs a pack. `upload` is `None` if the leader sent no name.
     pub fn note(&mut self, pack: PackKey, upload: Option<&Key>, now: TimeMs) {
         let offer = self.packs.entry(pack).or_default();
         offer.last_time = now;
@@ -47,10 +48,10 @@ impl Offers {
         self.packs.get(pack).map(|offer| offer.last_time)
     }
 
-    /// Forgets what no sweep needs any more. `open` has the uploads of a state that was current at `as_of`.
+    /// Drops ended uploads, and offers older than [`GRACE`]. `open` lists the uploads that were open at `as_of`.
     pub fn forget_ended(&mut self, open: &BTreeMap<Key, OpenUpload>, as_of: TimeMs) {
         self.packs.retain(|_, offer| {
-            // A later offer can come from an upload that the state lacks.
+            // An upload that opened after `as_of` is missing from `open`, but has not ended.
             if offer.last_time < as_of {
                 offer.uploads.retain(|upload| open.contains_key(upload));
             }
