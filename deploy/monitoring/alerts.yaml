@@ -16,13 +16,13 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: "The hub has no leader, so no job starts."
-      runbook: "Start a majority of the replicas, and check their raft ports and clocks."
+      runbook: "Start a majority of the hub replicas, and check their raft ports and clocks."
   - alert: MusterLeaderChangesOften
     expr: max(changes(muster_raft_term[15m])) > 3
     labels: {severity: warning}
     annotations:
       summary: "The hub has had more than three elections in 15 minutes."
-      runbook: "Check the replicas' CPU, disks and network."
+      runbook: "Check the hub replicas' CPU, disks and network."
   - alert: MusterReplicaLags
     expr: muster_raft_applied_index < scalar(max(muster_raft_applied_index offset 2m))
     for: 5m
@@ -36,14 +36,14 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: "One commit in a hundred takes more than a second."
-      runbook: "Check the latency of the replicas' disks, and of the network between them."
+      runbook: "Check the latency of the hub replicas' disks, and of the network between them."
   - alert: MusterApiErrors
     expr: sum(rate(muster_api_requests_total{code=~"5.."}[5m])) / sum(rate(muster_api_requests_total[5m])) > 0.05
     for: 10m
     labels: {severity: warning}
     annotations:
       summary: "{{ $value | humanizePercentage }} of the API's requests fail."
-      runbook: "Read the replicas' logs. 503 usually means no leader, and 507 a full store."
+      runbook: "Read the hub replicas' logs. 503 usually means no leader, and 507 a full store."
   - alert: MusterRequestsRefused
     expr: sum(rate(muster_requests_denied_total[5m])) + sum(rate(muster_requests_without_identity_total[5m])) > 1
     for: 15m
@@ -77,14 +77,14 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: "Replica {{ $labels.instance }} lacks stored files, and cannot fetch them."
-      runbook: "Check its free space, the other replicas and the bucket."
+      runbook: "Check its free space, the other hub replicas and the bucket."
   - alert: MusterFilesUnreadable
     expr: max by (namespace, tree, contents) (muster_store_unreadable_tree) > 0
     for: 5m
     labels: {severity: critical}
     annotations:
       summary: "Stored files of {{ $labels.namespace }} cannot be read: {{ $labels.contents }}."
-      runbook: "Start the replicas that are down. Else send the files again, or remove them with `muster store`."
+      runbook: "Start the hub replicas that are down. Else send the files again, or remove them with `muster store`."
   - alert: MusterStoreBucketDown
     expr: muster_store_bucket_up == 0
     for: 5m
@@ -121,7 +121,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: "The agent of {{ $labels.member }} has no session with the hub."
-      runbook: "Read its log, and check its route to the agents port of every replica."
+      runbook: "Read its log, and check its route to the agents port of every hub replica."
   - alert: MusterGpusUnmeasured
     expr: |-
       max by (member, model) (muster_gpus{state="unmeasured"}) > 0

@@ -84,7 +84,7 @@ impl MachineGpus {
         let unused = found.iter().filter(|gpu| gpu.model != numbering.model);
         left_out.extend(unused.map(|Gpu { uuid, model }| {
             format!(
-                "{uuid} is not offered: it is a {model}, and a Node has one model, here {}",
+                "{uuid} is not offered: it is a {model}, and a Node has one GPU type, here {}",
                 numbering.model
             )
         }));

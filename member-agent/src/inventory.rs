@@ -57,6 +57,7 @@ pub(crate) fn capacity(
         node_labels,
         trouble: "".into(),
         data_refusal: "".into(),
+        capabilities: muster_model::Added::default(),
         file_support: muster_model::FileSupport::default(),
         notices,
     }

@@ -61,7 +61,6 @@ pub(crate) fn mirror(view: &PodView<'_>, detail: &PodDetail, node: String) -> Po
         PodState::Running { since } => Some(*since),
         _ => end.and_then(|end| end.started),
     };
-    let containers = containers(view, detail, waits_for);
     PodMirror {
         job: view.attempt.job.clone(),
         job_uid: view.attempt.uid,
@@ -71,7 +70,7 @@ pub(crate) fn mirror(view: &PodView<'_>, detail: &PodDetail, node: String) -> Po
         index_failures: view.pod.index_failures,
         phase: phase(&view.pod.state),
         ready: Some(view.pod.is_ready),
-        container: container(view, &containers).unwrap_or_else(|| "main".to_owned()),
+        container: container(view).unwrap_or_else(|| "main".to_owned()),
         node,
         address: detail.address.clone(),
         created: Some(detail.created.unwrap_or(view.pod.created.time())),
@@ -90,7 +89,7 @@ pub(crate) fn mirror(view: &PodView<'_>, detail: &PodDetail, node: String) -> Po
             .unwrap_or_default(),
         gpus: view.pod.gpus.iter().map(ToString::to_string).collect(),
         restarts: detail.containers.iter().map(|container| container.restarts).fold(0, u32::saturating_add),
-        containers,
+        containers: containers(view, detail, waits_for),
         labels: ChildPod::of(view.attempt, view.pod.index, view.pod.generation)
             .map(|child| child.labels())
             .unwrap_or_default(),
@@ -196,10 +195,6 @@ fn tolerate(template: &mut Value, Toleration { key, value, effect }: &Toleration
 }
 
 /// The name of the template's first container. The document is not kept over a restart of the agent.
-fn container(view: &PodView<'_>, containers: &[ContainerMirror]) -> Option<String> {
-    // Parsing the template is slow. Several containers need it, because a kubelet reports them sorted by name.
-    if let [only @ ContainerMirror { init: false, .. }] = containers {
-        return Some(only.name.clone());
-    }
+fn container(view: &PodView<'_>) -> Option<String> {
     Some(template(view.attempt, view.pod.index)?["spec"]["containers"][0]["name"].as_str()?.to_owned())
 }

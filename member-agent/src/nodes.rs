@@ -148,6 +148,7 @@ mod tests {
             node_labels: muster_model::NodeLabels::default(),
             trouble: "".into(),
             data_refusal: "".into(),
+            capabilities: muster_model::Added::default(),
             file_support: muster_model::FileSupport::default(),
             notices: muster_model::Notices::default(),
         };

@@ -129,7 +129,7 @@ fn candidates(fault: &GameDayFault, fleet: &Fleet, field: &str) -> Result<Vec<Ca
         }
         TargetChoice::Replicas { .. } if !fault.kind.fits_replica() => Err(PlanError::new(
             format!("{field}.kind"),
-            format!("{} is for members, not for replicas", fault.kind.word()),
+            format!("{} is for members, not for hub replicas", fault.kind.word()),
         )),
         TargetChoice::Replicas { names } => {
             let fits =

@@ -112,7 +112,7 @@ fn plans_and_what_is_wrong_with_them() {
     check(
         vec![of_replicas(Drain, 1)],
         &expect![[r#"
-            spec.faults[0].kind: drain is for members, not for replicas
+            spec.faults[0].kind: drain is for members, not for hub replicas
         "#]],
     );
     let late = GameDayFault { after: DurationMs(55_000), ..of_members(Drain, 1, None) };

@@ -62,7 +62,7 @@ pub fn judge(spec: &GameDaySpec, run: &GameDayRun, doubt: Option<String>) -> Rul
         let recovered = run.observed.jobs(|impact| impact.fate == Fate::Recovered);
         format!("jobs hit: {}, stopped and running again: {recovered}", run.observed.jobs(|_| true))
     } else {
-        "jobs are observed only once all replicas are upgraded".to_owned()
+        "jobs are observed only once all hub replicas are upgraded".to_owned()
     };
     Ruling {
         verdict: Verdict::Passed,

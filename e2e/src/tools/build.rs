@@ -76,8 +76,9 @@ mod tests {
 
     use super::*;
 
-    const ALL: [Tool; 29] = [
+    const ALL: [Tool; 30] = [
         Tool::Sdks,
+        Tool::Generator,
         Tool::Stern,
         Tool::K9s,
         Tool::Ray,

@@ -48,6 +48,8 @@ pub enum Tool {
     PythonClient,
     /// Python with kr8s, lightkube and Kubeflow's SDK.
     Sdks,
+    /// Python with `openapi-python-client`.
+    Generator,
     /// Follows the logs of several pods.
     Stern,
     /// A terminal interface for clusters.
@@ -87,6 +89,7 @@ impl Tool {
             Tool::Clients => "clients",
             Tool::PythonClient => "python-client",
             Tool::Sdks => "sdks",
+            Tool::Generator => "generator",
             Tool::Stern => "stern",
             Tool::K9s => "k9s",
             Tool::Etcd => "etcd",

@@ -11,10 +11,14 @@ use muster_e2e::tools::{self, Tool};
 use serde_json::{Value, json};
 
 const PYTHON_CHECK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/kube/python/check.py");
+const GENERATOR_CHECK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/kube/generator/check.py");
 
 #[test]
-fn client_go_flux_and_the_python_client_work() {
-    let Some([go, python]) = tools::or_skip([Tool::Clients, Tool::PythonClient]) else { return };
+fn client_go_flux_and_the_python_clients_work() {
+    let Some([go, python, generator]) = tools::or_skip([Tool::Clients, Tool::PythonClient, Tool::Generator])
+    else {
+        return;
+    };
     let federation = Federation::start(&Options::steady());
     let check = |program: &Path, arguments: &[&str]| {
         let mut command = Command::new(program);
@@ -26,6 +30,7 @@ fn client_go_flux_and_the_python_client_work() {
     check(&go, &["flux", "flux"]);
     check(&go, &["openapi", "default"]);
     check(&python, &[PYTHON_CHECK]);
+    check(&generator, &[GENERATOR_CHECK]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

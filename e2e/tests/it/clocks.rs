@@ -82,7 +82,7 @@ async fn a_removed_leader_hands_over_to_a_replica_with_the_right_time() {
     };
     until("a refusal", || answers("controller-2/lead", "has the right time")).await;
     until("the first replica to lead", || answers("controller-1/lead", "lastId")).await;
-    until("the removal to end", || answers("controller-1/remove", "there is no replica")).await;
+    until("the removal to end", || answers("controller-1/remove", "there is no hub replica")).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -57,7 +57,7 @@ async fn the_log_of_a_replica_that_is_down_can_be_read() {
     assert!(contents(&folder) == before, "looking at it changed it");
     let (code, _, error) = inspect("log", &state, &[]);
     assert!(
-        code == 73 && error.contains("holds no log; name the data folder of a replica"),
+        code == 73 && error.contains("holds no log; name the data folder of a hub replica"),
         "{code}: {error}"
     );
 
@@ -68,6 +68,9 @@ async fn the_log_of_a_replica_that_is_down_can_be_read() {
     fs::write(&file, bytes).expect("the segment");
     let (code, text, _) = inspect("log", &folder, &[]);
     assert_eq!(code, 1, "{text}");
-    assert!(text.contains("A replica would refuse it: ") && text.contains("newer batches follow"), "{text}");
+    assert!(
+        text.contains("A hub replica would refuse it: ") && text.contains("newer batches follow"),
+        "{text}"
+    );
     assert!(text.contains(&file.display().to_string()) && text.contains("offset "), "{text}");
 }

@@ -109,7 +109,7 @@ async fn remove_with_kills(site: &mut Site, number: u16) {
 async fn unsafe_changes_and_wrong_replicas_are_refused_with_the_reason() {
     let mut site = Site::start(2000);
     site.refused("muster replicas remove controller-1", "only voter").await;
-    site.refused("muster replicas remove nobody", "no replica \"nobody\"").await;
+    site.refused("muster replicas remove nobody", "no hub replica \"nobody\"").await;
     site.refused("muster replicas add b --address https://b", "give a reachable host").await;
     site.refused("muster replicas join cut --state b", "copy the whole line").await;
     add_two_at_once_and_start_none(&site).await;

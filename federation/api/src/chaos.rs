@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::common::ObjectRef;
+use crate::words::PredictedOutcome;
 
 /// Injects a fault.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -137,7 +138,7 @@ pub struct PredictedJob {
     /// The faults that would hit it, such as `drain of berlin`.
     pub faults: Vec<String>,
     /// `RunsOn`, `Restarts` or `Fails`.
-    pub outcome: String,
+    pub outcome: PredictedOutcome,
     /// The reason why it would fail for good.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,

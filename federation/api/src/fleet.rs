@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 use crate::chaos::Fault;
 use crate::common::ObjectRef;
 use crate::gpu_use::GpuCounts;
+use crate::words::{
+    ConditionKind, GameDayPhase, GameDayVerdict, GpuState, NodeStatus, PriceClass, TransferPhase,
+};
 
 /// The parts of the fleet that the user may list. Each list but that of the members has at most 500 entries.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -32,7 +35,7 @@ pub struct FleetMember {
     pub provider: String,
     pub region: String,
     pub zone: Option<String>,
-    pub price_class: String,
+    pub price_class: PriceClass,
     pub backend: String,
     pub nodes: u64,
     pub gpus: GpuCounts,
@@ -65,7 +68,7 @@ pub struct FleetModel {
 #[serde(default, rename_all = "camelCase")]
 pub struct MemberCondition {
     /// `OutOfContact`, `Cordoned`, `Drained`, `SpotNotice`, `Fault`, `ClockDrift` or `NotMeasured`.
-    pub kind: String,
+    pub kind: ConditionKind,
     /// A description, with the next step.
     pub message: String,
     pub since: Option<String>,
@@ -90,7 +93,7 @@ pub struct FleetNode {
     /// Empty while the member is out of contact.
     pub name: String,
     /// `Ready`, `Cordoned`, `NotReady` or `SpotNotice`.
-    pub status: String,
+    pub status: NodeStatus,
     pub model: Option<String>,
     pub gpus: Vec<FleetGpu>,
 }
@@ -100,7 +103,7 @@ pub struct FleetNode {
 #[serde(default, rename_all = "camelCase")]
 pub struct FleetGpu {
     /// `busy`, `idle`, `unmeasured`, `reserved`, `free`, `closed` or `unreachable`.
-    pub state: String,
+    pub state: GpuState,
     pub percent: Option<u8>,
     /// Null if it has none, or the user may not list it.
     pub job: Option<ObjectRef>,
@@ -138,7 +141,7 @@ pub struct FleetTransfer {
     pub dataset: String,
     pub source: String,
     pub target: String,
-    pub phase: String,
+    pub phase: TransferPhase,
     pub bytes: u64,
     pub bytes_done: u64,
     /// The price of the transfer.
@@ -150,9 +153,9 @@ pub struct FleetTransfer {
 #[serde(default, rename_all = "camelCase")]
 pub struct FleetGameDay {
     pub name: String,
-    pub phase: String,
+    pub phase: GameDayPhase,
     /// The verdict of its last run.
-    pub verdict: Option<String>,
+    pub verdict: Option<GameDayVerdict>,
     /// The next time of its schedule.
     pub next_at: Option<String>,
 }

@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::common::ObjectRef;
+use crate::words::{Fate, GameDayVerdict};
 
 /// The runs that a game day keeps.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -22,7 +23,7 @@ pub struct GameDayReport {
     pub number: u32,
     /// `Passed`, `Failed`, `Inconclusive` or `Aborted`. Absent while the run goes on.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub verdict: Option<String>,
+    pub verdict: Option<GameDayVerdict>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// The thing that a run under way does or waits for.
@@ -112,7 +113,7 @@ pub struct ReportedJob {
     pub nodes: Vec<String>,
     pub pods: Vec<String>,
     /// `Unharmed`, `Recovered`, `Failed`, `RanTwice` or `Excused`; `Exposed` or `Stopped` if the run did not see the end.
-    pub outcome: String,
+    pub outcome: Fate,
     /// The reason for the outcome, if it needs one; otherwise empty.
     pub reason: String,
     /// The start of the first fault that hit it.
@@ -138,7 +139,7 @@ pub struct ReportedJob {
 pub struct ReportTotals {
     /// The run's number.
     pub number: u32,
-    pub verdict: Option<String>,
+    pub verdict: Option<GameDayVerdict>,
     /// The number of jobs that were hit.
     pub affected: u32,
     /// The number of jobs that failed for good.

@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::common::ObjectRef;
+use crate::words::UseSource;
 
 /// GPUs by state. Parts of GPUs count as fractions.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -104,5 +105,5 @@ pub struct DeviceUse {
     pub memory_bytes: Option<u64>,
     pub memory_total_bytes: Option<u64>,
     /// `nvml`, `dcgm-exporter`, `amd-exporter` or `simulated`.
-    pub source: String,
+    pub source: UseSource,
 }

@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::audit::ChainHead;
+use crate::words::EventType;
 
 /// Selects events.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -35,7 +36,7 @@ pub struct Event {
     /// `KIND/NAME`.
     pub object: String,
     /// `Normal` or `Warning`.
-    pub r#type: String,
+    pub r#type: EventType,
     pub reason: String,
     pub message: String,
     pub source: String,

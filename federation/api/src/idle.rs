@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::common::ObjectRef;
+use crate::words::{IdleAction, IdleState};
 
 /// Selects idle jobs. The threshold and the window try another rule, and change nothing.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -49,9 +50,9 @@ pub struct IdleJob {
     pub threshold_percent: u32,
     pub window_seconds: u64,
     /// `Report`, `Suspend` or `Delete`.
-    pub action: String,
+    pub action: IdleAction,
     /// `Idle` within its window, `Warned`, `Postponed`, or `Due` after it.
-    pub state: String,
+    pub state: IdleState,
     /// The end of the countdown.
     pub due_at: Option<String>,
     pub postponed_until: Option<String>,

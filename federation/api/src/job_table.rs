@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::common::ObjectRef;
 use crate::plan::PriceLine;
+use crate::words::{JobState, PodPhase, RunPhase};
 
 /// Filters, sorts and pages the jobs in memory. An archived job is found by its exact name.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -70,7 +71,7 @@ pub struct JobRow {
     pub job: ObjectRef,
     /// `Queued`, `Reserved`, `Starting`, `Running`, `Stopping`, `Suspended`, `Terminating`, `Unknown`, `External`, `Complete`
     /// or `Failed`.
-    pub state: String,
+    pub state: JobState,
     /// A few words on why it waits, failed or is suspended; may be empty.
     pub reason: String,
     /// The user who submitted the job; empty if unknown.
@@ -135,7 +136,7 @@ pub struct JobRun {
     pub epoch: String,
     pub cluster: String,
     /// `Granted`, `Running`, `Succeeded`, `Failed`, `Stopped`, `Fenced` or `Lost`.
-    pub phase: String,
+    pub phase: RunPhase,
     pub start: String,
     pub end: Option<String>,
     pub exit_code: Option<i32>,
@@ -164,7 +165,7 @@ pub struct IndexGrid {
 pub struct JobPod {
     pub name: String,
     pub index: Option<u32>,
-    pub phase: String,
+    pub phase: PodPhase,
     pub cluster: String,
     pub node: String,
     /// The main container comes first.

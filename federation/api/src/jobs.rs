@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::common::SuccessStatus;
 use crate::forecast::Estimate;
 use crate::queues::Standing;
+use crate::words::JobPhase;
 
 /// Selects among jobs of one name.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -25,7 +26,7 @@ pub struct Explanation {
     /// The job's kind, such as `Job` or `Pod`.
     pub kind: String,
     /// A word such as `Queued`, `Running` or `Complete`; `Unknown` while the job's members are out of contact.
-    pub phase: String,
+    pub phase: JobPhase,
     pub summary: String,
     /// The live attempt.
     pub attempt: Option<Attempt>,

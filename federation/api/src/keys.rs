@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::words::{LaggardKind, RotationPhase};
+
 /// The sealing keys and their use.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
@@ -43,7 +45,7 @@ pub struct RotateSecrets {
 #[serde(default, rename_all = "camelCase")]
 pub struct Authorities {
     /// `stable`, `distributing` or `issuing`.
-    pub phase: String,
+    pub phase: RotationPhase,
     /// The time at which the phase began.
     pub since: String,
     pub authorities: Vec<String>,
@@ -57,7 +59,7 @@ pub struct Authorities {
 #[serde(default, rename_all = "camelCase")]
 pub struct Laggard {
     /// `replica` or `member`.
-    pub kind: String,
+    pub kind: LaggardKind,
     pub name: String,
     pub reason: String,
 }
@@ -76,7 +78,7 @@ pub struct RotateAuthority {
 #[serde(default, rename_all = "camelCase")]
 pub struct RotationStep {
     /// `stable`, `distributing` or `issuing`.
-    pub phase: String,
+    pub phase: RotationPhase,
     pub authorities: Vec<String>,
 }
 

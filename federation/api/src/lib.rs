@@ -8,8 +8,8 @@
 //! Clients and replicas of different versions talk to each other, so the types follow three rules:
 //!
 //! - A released field keeps its name and type. An `Option` is sent as null, unless it is marked to be skipped.
-//! - An answer's missing fields get their defaults, and its unknown fields are ignored. Words such as phases are strings,
-//!   because a newer hub may have more of them.
+//! - An answer's missing fields get their defaults, and its unknown fields are ignored. Enums such as phases keep the
+//!   [`words`] of a newer hub.
 //! - A request with an unknown field is refused.
 //!
 //! Doc comments become the descriptions in the OpenAPI document. This package does no I/O, and knows no other part of Muster.
@@ -48,6 +48,7 @@ pub mod store;
 pub mod url;
 pub mod users;
 mod verbatim;
+pub mod words;
 
 pub use route::Route;
 pub use routes::openapi;

@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::gpu_use::GpuCounts;
+use crate::words::PriceClass;
 
 /// The members and their running jobs, as far as the user may list them.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -41,7 +42,7 @@ pub struct MemberUsage {
     pub out_of_contact: Option<String>,
     pub cordoned: bool,
     pub location: String,
-    pub price_class: String,
+    pub price_class: PriceClass,
     #[serde(flatten)]
     pub usage: Usage,
 }

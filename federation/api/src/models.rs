@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::words::AliasAction;
+
 /// The models that the user may list.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
@@ -105,7 +107,7 @@ pub struct LineageDataset {
 pub struct AliasMove {
     pub alias: String,
     /// `promote`, `rollback` or `delete`.
-    pub action: String,
+    pub action: AliasAction,
     pub from: Option<u32>,
     pub to: Option<u32>,
     pub user: String,

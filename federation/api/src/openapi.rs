@@ -79,7 +79,7 @@ impl Document {
             return None;
         }
         if is_same::<Request, Binary>() {
-            return Some(json!({"required": true, "content": {"application/octet-stream": {}}}));
+            return Some(json!({"required": true, "content": binary_content()}));
         }
         // The review of prices takes a Kubernetes object or nothing.
         let required = !is_same::<Request, Value>();
@@ -90,7 +90,7 @@ impl Document {
 
     fn response<Answer: JsonSchema>(&mut self, description: &str) -> Value {
         let content = if is_same::<Answer, Binary>() {
-            json!({"application/octet-stream": {}})
+            binary_content()
         } else {
             json_content(&self.answers.subschema_for::<Answer>())
         };
@@ -103,7 +103,13 @@ fn is_same<A: JsonSchema, B: JsonSchema>() -> bool {
 }
 
 fn json_content(schema: &Schema) -> Value {
+    // Generators do not understand `true`, the schema of any value.
+    let schema = if schema.as_bool() == Some(true) { json!({}) } else { json!(schema) };
     json!({"application/json": {"schema": schema}})
+}
+
+fn binary_content() -> Value {
+    json!({"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}})
 }
 
 fn parameters(path: &str, query: &Schema) -> Vec<Value> {

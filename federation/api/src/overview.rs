@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::common::ObjectRef;
 use crate::gpu_use::GpuCounts;
+use crate::words::{BudgetState, Severity};
 
 /// The fleet at a glance, as far as the user may see it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -34,7 +35,7 @@ pub struct Overview {
 #[serde(default, rename_all = "camelCase")]
 pub struct Attention {
     /// `critical` or `warning`.
-    pub severity: String,
+    pub severity: Severity,
     /// One word, such as `MemberLost`, `IdleJob`, `BudgetLow` or `NeverStarts`.
     pub reason: String,
     pub object: Option<ObjectRef>,
@@ -83,7 +84,7 @@ pub struct BudgetAccount {
     pub namespace: String,
     pub name: String,
     /// `Within`, `Low` or `Exhausted`.
-    pub state: String,
+    pub state: BudgetState,
     pub limit: String,
     pub spent: String,
     /// The price of the running jobs per hour.

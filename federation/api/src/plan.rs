@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::Verbatim;
 use crate::forecast::{Alternative, Estimate};
 use crate::queues::Standing;
+use crate::words::{CostKind, Verdict};
 
 /// The plans for the submitted jobs, in their order.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -21,7 +22,7 @@ pub struct JobPlan {
     /// `NAMESPACE/NAME`.
     pub job: String,
     /// When the job can start: `now`, `wait` or `never`.
-    pub verdict: String,
+    pub verdict: Verdict,
     pub summary: String,
     /// The cluster that would run the job.
     pub chosen: Option<String>,
@@ -72,7 +73,7 @@ pub struct ClusterPlan {
 #[serde(default, rename_all = "camelCase")]
 pub struct PriceLine {
     /// `compute`, `egress`, `waste`, `transferWait` or `queueWait`.
-    pub kind: String,
+    pub kind: CostKind,
     /// In USD.
     pub amount: String,
     /// The figures from which the amount follows.

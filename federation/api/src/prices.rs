@@ -3,6 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::words::PriceField;
+
 /// The effects of a PriceBook, or of the stored prices.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
@@ -26,7 +28,7 @@ pub struct CurrentPrice {
     /// A GPU model in a location, or an egress route.
     pub what: String,
     /// `onDemand`, `spot` or `perGiB`.
-    pub field: String,
+    pub field: PriceField,
     /// In USD.
     pub price: String,
     pub source: String,

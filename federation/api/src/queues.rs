@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::forecast::Estimate;
+use crate::words::QuotaNodeKind;
 
 /// Limits the list of waiting jobs.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -110,7 +111,7 @@ pub struct QuotaTrees {
 #[serde(default, rename_all = "camelCase")]
 pub struct QuotaNode {
     /// `Cohort` or `ClusterQueue`.
-    pub kind: String,
+    pub kind: QuotaNodeKind,
     pub name: String,
     /// The cohort above it.
     pub parent: Option<String>,
@@ -154,7 +155,7 @@ pub struct Quota {
 #[serde(default, rename_all = "camelCase")]
 pub struct Lender {
     /// `Cohort` or `ClusterQueue`.
-    pub kind: String,
+    pub kind: QuotaNodeKind,
     pub name: String,
     pub amount: String,
 }

@@ -4,6 +4,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use crate::words::ReplicaRole;
+
 /// The status of all replicas.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
@@ -25,7 +27,7 @@ pub struct ReplicaList {
 pub struct Replica {
     pub name: String,
     /// `leader`, `follower`, `learner` or `unreachable`.
-    pub role: String,
+    pub role: ReplicaRole,
     /// The index of the last applied entry.
     pub applied: Option<u64>,
     /// The index of the last committed entry.

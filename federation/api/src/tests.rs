@@ -68,7 +68,10 @@ fn an_operation_has_its_parameters_body_and_answer() {
     assert_eq!(type_of(&join["responses"]["201"]), "#/components/schemas/JoinToken");
     let backup = &paths[routes::BACKUP.path]["get"];
     assert_eq!(backup.get("requestBody"), None);
-    assert_eq!(backup["responses"]["200"]["content"], json!({"application/octet-stream": {}}));
+    assert_eq!(
+        backup["responses"]["200"]["content"]["application/octet-stream"]["schema"]["format"],
+        "binary"
+    );
 }
 
 #[test]

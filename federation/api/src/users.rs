@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::words::{CredentialStatus, CredentialType};
+
 /// Asks for a token, or for a certificate if it has a signing request.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -73,9 +75,9 @@ pub struct Credential {
     pub user: String,
     pub groups: Vec<String>,
     /// `token` or `certificate`.
-    pub r#type: String,
+    pub r#type: CredentialType,
     /// `valid`, `expired` or `disabled`.
-    pub status: String,
+    pub status: CredentialStatus,
     pub created_at: String,
     /// Null for a token that does not expire.
     pub expires_at: Option<String>,

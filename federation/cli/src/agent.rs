@@ -276,7 +276,7 @@ fn config(args: &AgentArgs) -> anyhow::Result<AgentConfig> {
         guard.extend(["--hub".into(), args.hub.join(",").into()]);
     }
     let context = entry.as_ref().and_then(|entry| entry.context.clone());
-    let is_cluster = entry.as_ref().is_some_and(|entry| entry.backend == "kubernetes");
+    let is_cluster = entry.as_ref().is_some_and(MemberEntry::is_cluster);
     if is_cluster && args.spot_notices.is_some() {
         let advice = "a cluster has many machines; run `muster agent notices` on each of its spot Nodes";
         return Err(Failure::usage(format!("--spot-notices: {advice}")).into());

@@ -30,7 +30,7 @@ pub struct ReplicaArgs {
     /// Configuration, as JSON
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
-    /// Name of this replica [default: from the configuration]
+    /// Name of this hub replica [default: from the configuration]
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
     /// Address of this machine on which all ports are opened [default: from the configuration]

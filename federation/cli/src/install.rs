@@ -47,7 +47,7 @@ pub struct InstallArgs {
     /// Name or address by which people reach the hub from outside of the cluster
     #[arg(long, value_name = "HOST", value_parser = host)]
     address: Option<ServerName<'static>>,
-    /// Names or addresses by which members outside of the cluster reach the replicas: one for each, in their order
+    /// Names or addresses by which members outside of the cluster reach the hub replicas: one for each, in their order
     #[arg(long, value_name = "HOST,...", value_delimiter = ',', value_parser = host)]
     members_address: Vec<ServerName<'static>>,
     /// Replicas of the hub

@@ -10,7 +10,9 @@ use crate::ids::Identity;
 #[non_exhaustive]
 pub enum StoreError {
     /// The disk is full.
-    #[error("{file}: the disk is full; nothing acknowledged is lost: free space, then restart this replica")]
+    #[error(
+        "{file}: the disk is full; nothing acknowledged is lost: free space, then restart this hub replica"
+    )]
     Full {
         /// The file or folder.
         file: String,
@@ -27,8 +29,8 @@ pub enum StoreError {
     },
     /// The stored data is corrupt.
     #[error(
-        "{file}: damaged at {place}: {reason}; when all other replicas run and agree (`muster replicas`), move this \
-         replica's folder away: it gets everything from them"
+        "{file}: damaged at {place}: {reason}; when all other hub replicas run and agree (`muster replicas`), move this \
+         hub replica's folder away: it gets everything from them"
     )]
     Corrupt {
         file: String,
@@ -38,7 +40,7 @@ pub enum StoreError {
         reason: String,
     },
     /// The folder is not that of a replica.
-    #[error("{folder}: holds no log; name the data folder of a replica (`dataDir` in up.json)")]
+    #[error("{folder}: holds no log; name the data folder of a hub replica (`dataDir` in up.json)")]
     NoLog { folder: String },
     /// The store holds a log already.
     #[error("there is a log of {owner} already; move it away first")]
@@ -47,7 +49,7 @@ pub enum StoreError {
         owner: Identity,
     },
     /// The folder is another replica's.
-    #[error("{file}: belongs to {found}, not to {expected}; use that replica's own data folder")]
+    #[error("{file}: belongs to {found}, not to {expected}; use that hub replica's own data folder")]
     WrongOwner {
         file: String,
         /// The owner recorded in the file.
@@ -68,7 +70,7 @@ pub enum StoreError {
         known: u32,
     },
     /// An earlier error was final.
-    #[error("{file}: not used any more after an earlier error; restart this replica")]
+    #[error("{file}: not used any more after an earlier error; restart this hub replica")]
     Stopped { file: String },
 }
 

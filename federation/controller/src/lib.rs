@@ -29,7 +29,6 @@ mod identity;
 pub mod inspect;
 mod leading;
 mod members;
-mod policies;
 mod pricing;
 mod random;
 mod replica;

@@ -159,7 +159,7 @@ fn too_many() -> Refusal {
 fn broken(replica: &ReplicaRoute, reason: &str) -> Refusal {
     tracing::debug!(replica = replica.name, reason, "no answer");
     let message = format!(
-        "the replica {} did not answer, but may have received the request; repeat it if that is safe",
+        "the serving replica {} did not answer, but may have received the request; repeat it if that is safe",
         replica.name
     );
     Refusal::new(StatusCode::BAD_GATEWAY, message)
@@ -174,5 +174,5 @@ fn no_replica(route: &ServiceRoute, last_miss: Option<String>) -> Refusal {
             replica.member
         ),
     };
-    Refusal::unavailable(format!("the Service {} has no ready replica: {reason}", route.id))
+    Refusal::unavailable(format!("the Service {} has no ready serving replica: {reason}", route.id))
 }

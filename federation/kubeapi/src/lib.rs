@@ -32,6 +32,7 @@ pub mod protobuf;
 pub mod quantity;
 pub mod quirks;
 mod quote;
+pub mod refusal;
 pub mod resource;
 #[cfg(test)]
 mod samples;

@@ -63,7 +63,10 @@ pub struct Quirks {
     /// If set, objects are not stored, but derived from jobs.
     pub view_of_job: Option<JobView>,
     pub runtime: Option<RuntimeCopy>,
-    pub job_template: Option<JobTemplate>,
+    /// Returns the jobs that a reconciler creates for an object. Jobs that differ only in their names count once.
+    pub child_jobs: Option<fn(&Value) -> Vec<ChildJob>>,
+    /// The `apiVersion` and `kind` of the object between a job and its Pods on Kubernetes, if there is one.
+    pub pod_controller: Option<(&'static str, &'static str)>,
 }
 
 /// Returns the field at a JSON pointer.
@@ -92,15 +95,14 @@ pub struct RuntimeCopy {
     pub keep: fn(&mut Value, &Value),
 }
 
-/// The jobs that a reconciler creates for an object. Its writer gets their refusals and warnings.
-#[derive(Clone, Copy, Debug)]
-pub struct JobTemplate {
-    /// The jobs' kind, as the model names it.
+/// A job that a reconciler creates for an object.
+#[derive(Clone, Debug)]
+pub struct ChildJob {
+    /// Its kind, as the model names it.
     pub kind: &'static str,
-    /// The field that holds the jobs' labels and spec. Without one, they have the object's own labels.
+    /// The owner's field that holds the job's labels and spec. Without one, the job has the owner's labels.
     pub field: Option<&'static str>,
-    /// Returns the manifest of one such job.
-    pub manifest: fn(&Value) -> Value,
+    pub manifest: Value,
 }
 
 impl Quirks {
@@ -130,6 +132,7 @@ impl Quirks {
         typed_field: None,
         view_of_job: None,
         runtime: None,
-        job_template: None,
+        child_jobs: None,
+        pod_controller: None,
     };
 }

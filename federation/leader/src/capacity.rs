@@ -55,6 +55,9 @@ impl CapacityTracker {
         if level < level::FILES {
             change.file_support = FileSupport::default();
         }
+        if level < level::CAPABILITIES {
+            change.capabilities = muster_model::Added::default();
+        }
         if level < level::SPOT {
             change.notices = Notices::default();
         }
@@ -120,6 +123,7 @@ fn is_committed_but_for_nodes(wanted: &CapacityChange, committed: &ClusterStatus
         && committed.trouble.message() == &*wanted.trouble
         && committed.data_refusal.0 == wanted.data_refusal
         && committed.file_support == wanted.file_support
+        && committed.capabilities == wanted.capabilities
         && committed.notices == wanted.notices
 }
 

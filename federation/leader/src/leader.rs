@@ -14,7 +14,7 @@ use muster_model::{
     Answer, Cluster, Command, Epoch, Event, JobSpec, Key, MemberName, Object, Readiness, TimeMs, ToMember,
     kinds,
 };
-use muster_placement::{PlacementReport, View, explain, explain_job, summarize_job};
+use muster_placement::{MayName, PlacementReport, View, explain, explain_job, summarize_job};
 
 use crate::breaker::Breaker;
 use crate::burst::{BurstTracker, PoolOutlook};
@@ -115,7 +115,7 @@ impl Leader {
         for object in state.objects() {
             leader.inherit(object);
         }
-        leader.open_store();
+        leader.follow_level();
         leader
     }
 
@@ -169,8 +169,8 @@ impl Leader {
     }
 
     /// Returns only the summary of that explanation, which is cheaper.
-    pub fn summarize_stored(&self, job: &Key, now: TimeMs) -> Option<String> {
-        Some(summarize_job(&self.planner.view, job, self.state.get(job)?.job()?, now))
+    pub fn summarize_stored(&self, job: &Key, may_name: MayName<'_>, now: TimeMs) -> Option<String> {
+        Some(summarize_job(&self.planner.view, job, self.state.get(job)?.job()?, may_name, now))
     }
 
     /// How many jobs wait, by kind and namespace. The keys have no name.
@@ -255,7 +255,7 @@ impl Leader {
     fn state_changed(&mut self, state: Arc<State>, events: &[Event]) {
         let awaited = self.state.awaited().is_some();
         self.state = state;
-        self.open_store();
+        self.follow_level();
         let mut touched = BTreeSet::new();
         for event in events {
             self.planner.update(event);

@@ -178,9 +178,9 @@ impl fmt::Display for Obstacle {
                 write!(f, "it still has to fetch {trees} of the stored folders")
             }
             Obstacle::VerifyingTrees(trees) => {
-                write!(f, "the other replicas still have to verify {trees} of the stored folders")
+                write!(f, "the other hub replicas still have to verify {trees} of the stored folders")
             }
-            Obstacle::LastVoter => write!(f, "it is the only voter; add another replica first"),
+            Obstacle::LastVoter => write!(f, "it is the only voter; add another hub replica first"),
             Obstacle::NoSuccessor => {
                 write!(f, "the other voters have wrong clocks, and so cannot lead; set them right")
             }

@@ -222,7 +222,7 @@ impl RunTracker {
                 )
             }
             (_, None, Some(why)) => {
-                let advice = "check the pool's variables and the replicas' cloud credentials";
+                let advice = "check the pool's variables and the hub replicas' cloud credentials";
                 (
                     false,
                     "SweepFails",

@@ -129,6 +129,8 @@ pub struct ClusterStatus {
     pub data_refusal: DataRefusal,
     /// Its disk, and the limits of its backend for files.
     pub file_support: crate::FileSupport,
+    /// The capabilities that its agent has reported. [`Cluster::capabilities`] also covers older agents.
+    pub capabilities: crate::Added<crate::Capabilities>,
     /// The Nodes that their cloud is taking back.
     pub notices: Notices,
     /// The game day whose current run has hit the member; empty if there is none.

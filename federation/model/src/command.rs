@@ -361,6 +361,8 @@ pub struct CapacityChange {
     pub data_refusal: Arc<str>,
     /// The member's disk, and the limits of its backend for files.
     pub file_support: crate::FileSupport,
+    /// Empty from agents up to 12ecddb6.
+    pub capabilities: crate::Added<crate::Capabilities>,
     /// A sentence on why the backend cannot fence. Empty if it can, or no reason was given.
     pub fence_refusal: Arc<str>,
     /// A sentence on why the member cannot run jobs now. Empty if it can.

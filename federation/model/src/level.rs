@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// The highest level that this version supports. An entry that needs more stops the replica.
-pub const FEATURE_LEVEL: u32 = 37;
+pub const FEATURE_LEVEL: u32 = 39;
 
 /// Members whose clocks drift get a condition.
 pub const DRIFT_ALARMS: u32 = 1;
@@ -126,6 +126,10 @@ pub const DATA_VERSIONS: u32 = 35;
 pub const DETAILED_BOOKINGS: u32 = 36;
 /// Game days follow the jobs that are preempted for a job that they hit.
 pub const PREEMPTED_VICTIMS: u32 = 37;
+/// A preemptor may reserve the ResourceQuota that its victims hold.
+pub const VICTIMS_FREE_QUOTA: u32 = 38;
+/// Members report their capabilities.
+pub const CAPABILITIES: u32 = 39;
 
 /// Returns the feature level needed to apply a command. Above 0, the proposer must have seen that level committed.
 pub fn level_of(command: &Command) -> u32 {
@@ -162,6 +166,8 @@ pub fn level_of(command: &Command) -> u32 {
         Command::Reprice(_) => LIVE_COSTS,
         Command::Tree(command) => level_of_tree(command),
         Command::Model(_) => MODELS,
+        Command::Adopt(adopt) if adopt.capacity.capabilities.is_set() => CAPABILITIES,
+        Command::ChangeCapacity(change) if change.capabilities.is_set() => CAPABILITIES,
         Command::Adopt(adopt) if !adopt.capacity.file_support.is_empty() => FILES,
         Command::Adopt(adopt) if adopt.held.iter().any(|held| uses_store(&held.assignment)) => FILES,
         Command::ChangeCapacity(change) if !change.file_support.is_empty() => FILES,

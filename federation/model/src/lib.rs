@@ -19,6 +19,7 @@ mod availability;
 mod billing;
 mod budget;
 mod burst;
+mod capabilities;
 mod checkpoint_layout;
 mod child_jobs;
 mod claimed_gpus;
@@ -104,6 +105,7 @@ pub use burst::{
     IntentPhase, IntentStep, PROCESS_MODULE, PoolCondition, PoolConditionKind, PowerOffAfter,
     TerminatedMachines, Termination,
 };
+pub use capabilities::{Capabilities, Capability};
 pub use child_jobs::{
     ChildFailureAction, ChildFailurePolicy, ChildFailureRule, ChildJob, ChildJobs, ChildProgress, ChildSet,
     ChildSuccess, PodLabel, PodNetwork, StartAfter,

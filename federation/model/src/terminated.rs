@@ -4,15 +4,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::node_keys::{HOSTNAME, NAME};
-use crate::{Backend, Cluster, ClusterStatus, GpuSource, Requirement, TerminatedMachines};
+use crate::{Capability, Cluster, ClusterStatus, Requirement, TerminatedMachines};
 
 impl TerminatedMachines {
     /// Returns the positions of the member's Nodes that were on these machines.
     pub fn nodes_in(&self, member: &Cluster) -> BTreeSet<u32> {
-        let Cluster { spec, status } = member;
-        let has_cluster = spec.backend == Backend::Kubernetes || status.gpu_source == GpuSource::Kubernetes;
-        // Without a cluster, all pods are processes on the agent's machine.
-        if self.include_agent() && !has_cluster {
+        let status = &member.status;
+        // Such a member has all pods on the agent's machine.
+        if self.include_agent() && !member.has(Capability::SeveralNodes) {
             return (0..status.nodes.free.len() as u32).collect();
         }
         self.0.iter().filter_map(|name| status.node_named(name)).collect()

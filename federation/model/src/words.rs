@@ -1,9 +1,9 @@
 //! The words by which the API, files and messages name the variants of an enum.
 
 use crate::{
-    Backend, CostKind, Direction, FailureAction, FairStrategy, Fate, FaultKind, GpuSource, IdleAction,
-    NotifierFormat, NotifierTopic, PartitionPolicy, PendingReason, PreemptionPolicy, PriceClass, ProbeKind,
-    RunPhase, SpotUse, SpreadOver, StopPolicy, UseSource, Verdict,
+    Backend, Capability, CostKind, Direction, FailureAction, FairStrategy, Fate, FaultKind, GpuSource,
+    IdleAction, NotifierFormat, NotifierTopic, PartitionPolicy, PendingReason, PreemptionPolicy, PriceClass,
+    ProbeKind, RunPhase, SpotUse, SpreadOver, StopPolicy, UseSource, Verdict,
 };
 
 /// Implements `ALL`, `word` and `of_word`. A variant without a word does not compile.
@@ -28,6 +28,10 @@ macro_rules! words {
 
 words! {
     Backend { Process: "process", Simulated: "simulated", Kubernetes: "kubernetes" }
+    Capability {
+        Programs: "programs", Images: "images", AllPodFields: "allPodFields", Limits: "limits", Isolation: "isolation",
+        SeveralNodes: "severalNodes", NodeControl: "nodeControl", GpuVendors: "gpuVendors", Exec: "exec", Files: "files",
+    }
     CostKind {
         Compute: "compute",
         Waste: "waste",

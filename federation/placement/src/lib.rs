@@ -50,6 +50,7 @@ pub use reason::basis::{Basis, DurationSource, StoreLeg};
 pub use reason::claim::ClaimProblem;
 pub use reason::data::DataProblem;
 pub use reason::deadline::DeadlineOutlook;
+pub use reason::other_job::{MayName, OtherJob};
 pub use reason::queue::{Holder, QueueReport, Shortage};
 pub use reason::rejected::Rejected;
 pub use reason::smaller::{Dimension, SmallerRequest};

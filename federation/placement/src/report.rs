@@ -9,6 +9,7 @@ use muster_model::{GpuModel, GrantPolicy, Key, MemberName, PendingReason, Revisi
 use crate::offer::cost::Quote;
 use crate::queue::hold::Hold;
 use crate::reason::deadline::DeadlineOutlook;
+use crate::reason::other_job::{MayName, OtherJob};
 use crate::reason::queue::QueueReport;
 use crate::reason::rejected::Rejected;
 use crate::reason::smaller::SmallerRequest;
@@ -81,7 +82,7 @@ pub struct Reserved {
     /// When the reservation was made.
     pub since: TimeMs,
     /// The jobs that still run on them.
-    pub waits_for: Vec<Key>,
+    pub waits_for: Vec<OtherJob>,
     /// The latest end time of those jobs, if known.
     pub ends: Option<TimeMs>,
 }
@@ -108,6 +109,21 @@ impl ClusterReport {
 }
 
 impl PlacementReport {
+    /// Forgets the names of other jobs that the reader may not learn. No text of the report has them afterwards.
+    pub fn hide_jobs(&mut self, may_name: MayName<'_>) {
+        if let Some(queue) = &mut self.queue {
+            queue.hide_jobs(may_name);
+        }
+        for job in self.reserved.iter_mut().flat_map(|reserved| &mut reserved.waits_for) {
+            job.hide_unless(may_name);
+        }
+        for rejected in self.clusters.iter_mut().filter_map(|cluster| cluster.rejected.as_mut()) {
+            if let Rejected::Reserved { job, .. } = rejected {
+                job.hide_unless(may_name);
+            }
+        }
+    }
+
     /// Records the division of independent pods, and lists its clusters first.
     pub(crate) fn set_split(&mut self, split: Option<Split>) {
         let Some(split) = split else { return };
@@ -269,7 +285,7 @@ impl fmt::Display for Reserved {
         let nodes = count(self.nodes as u64, "Node");
         write!(f, "{nodes} of {} reserved for it since {}", self.member, self.since)?;
         if let Some((first, rest)) = self.waits_for.split_first() {
-            write!(f, ", waits there for {}/{}", first.namespace, first.name)?;
+            write!(f, ", waits there for {first}")?;
             if !rest.is_empty() {
                 write!(f, " and {}", count(rest.len() as u64, "other job"))?;
             }

@@ -1,6 +1,7 @@
 //! The use of ResourceQuotas by placed pods, derived from the attempts and reservations of each namespace.
 //!
-//! A reservation holds quota like an attempt, so it needs no second check when it is granted.
+//! A reservation holds quota like an attempt, so it needs no second check when it is granted. That of a preemptor may exceed
+//! the quota until its victims have ended.
 
 use std::sync::Arc;
 
@@ -116,12 +117,31 @@ impl ResourceQuotas {
     /// Returns the first limit that these pods would break if they replaced those of `holder`. A limit that they take no more
     /// of is never broken, so a job can move under a quota that was cut.
     pub fn excess(&self, namespace: &str, pods: &Pods<'_>, holder: Option<&Job>) -> Option<QuotaExcess> {
+        self.excess_after(namespace, pods, holder, &[])
+    }
+
+    /// Like [`ResourceQuotas::excess`], for pods that start only when the attempts of `victims` have ended.
+    pub fn excess_after(
+        &self,
+        namespace: &str,
+        pods: &Pods<'_>,
+        holder: Option<&Job>,
+        victims: &[&Object],
+    ) -> Option<QuotaExcess> {
         let holder = holder.and_then(Holder::of);
+        let neighbours = victims.iter().filter(|victim| *victim.key.namespace == *namespace);
+        // An attempt that is already released has left its quota to an earlier preemptor.
+        let leaving = neighbours
+            .filter_map(|victim| victim.job())
+            .filter(|job| job.charge().is_some_and(|charge| !charge.is_released));
+        let leaving: Vec<Holder> =
+            leaving.filter_map(Holder::of).filter(|it| it.reserved.is_empty()).collect();
         for (key, account) in self.accounts_in(namespace) {
             for (hard, used) in account.spec.hard.iter().zip(&account.used) {
                 let own = holder.as_ref().map_or(0, |holder| holder.units(&account.spec, hard));
                 let more = pods.units(&account.spec, hard).saturating_sub(own);
-                if more > 0 && used + more > u128::from(hard.units) {
+                let freed: u128 = leaving.iter().map(|victim| victim.units(&account.spec, hard)).sum();
+                if more > 0 && used.saturating_sub(freed) + more > u128::from(hard.units) {
                     return Some(QuotaExcess {
                         quota: Arc::clone(&key.name),
                         hard: hard.clone(),

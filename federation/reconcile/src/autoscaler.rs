@@ -64,7 +64,7 @@ impl Autoscaler {
                 trend.step(limits, &Sample { replicas, in_flight, is_complete: demand.is_complete }, now);
             self.0.insert(deployment.meta.uid, trend);
             if wanted != replicas {
-                commands.extend(scale(deployment, wanted));
+                commands.extend(scale(state, deployment, wanted));
             }
         }
         commands
@@ -97,10 +97,10 @@ impl Trend {
     }
 }
 
-fn scale(deployment: &Object, replicas: u32) -> Option<Command> {
+fn scale(state: &State, deployment: &Object, replicas: u32) -> Option<Command> {
     let mut changed = render::value(writes::stored_kind(&deployment.key), deployment);
     changed["spec"]["replicas"] = replicas.into();
-    writes::replace(deployment, changed).ok().map(|put| Command::Put(Box::new(put)))
+    writes::replace(deployment, changed, state).ok().map(|put| Command::Put(Box::new(put)))
 }
 
 #[cfg(test)]

@@ -1,14 +1,13 @@
 //! Builds the commands that reconcilers propose in the hub's name. Objects pass the same admission as those of users.
 
+use muster_admission::{Author, Base, Refusal, Tracking};
 use muster_core::State;
-use muster_kubeapi::kinds::{
-    Admitted, NamespaceRules, StoredKind, admit, label_with_queue, queue_name, render, resume_for_queue,
-};
+use muster_kubeapi::kinds::{StoredKind, render};
 use muster_model::{
     Answer, Command, Decision, Delete, EventSeverity, Key, Object, Precondition, Principal, Propagation, Put,
     PutMode, Uid,
 };
-use serde_json::{Value, json};
+use serde_json::Value;
 use siphasher::sip128::SipHasher13;
 
 /// One command of a plan.
@@ -53,7 +52,7 @@ impl Uids {
 
 /// The hub's own name in the audit log.
 pub fn hub() -> Principal {
-    Principal::new("system:hub")
+    Author::Hub.principal()
 }
 
 pub fn stored_kind(key: &Key) -> &'static StoredKind {
@@ -66,28 +65,15 @@ pub fn key_of(kind: &str, manifest: &Value) -> Key {
     Key::new(kind, text("namespace"), text("name"))
 }
 
-/// Creates a job with a new uid, as if a user had submitted it. The error is admission's first.
-pub fn create(key: Key, mut manifest: Value, state: &State, uids: &mut Uids) -> Result<Put, String> {
-    let uid = uids.generate();
-    manifest["metadata"]["uid"] = json!(uid.to_string());
-    let list = |kind: &str, namespace: &str| state.in_namespace(kind, namespace);
-    let rules = NamespaceRules { level: state.feature_level(), list };
-    rules.set_defaults(&stored_kind(&key).resource, &key.namespace, &mut manifest);
-    if let Some(queue) = state.quotas().queue_for(&key.namespace, queue_name(&manifest)) {
-        let resource = &stored_kind(&key).resource;
-        label_with_queue(resource, &mut manifest, &queue);
-        resume_for_queue(resource, &mut manifest, None);
-    }
-    let mut admitted = admitted(&key, manifest, None)?;
-    rules.check(&mut admitted, &key, None)?;
-    Ok(admitted.put(key, PutMode::Create { uid }, hub(), None))
+/// Creates an object with a new uid. The error is admission's first.
+pub fn create(key: Key, manifest: Value, state: &State, uids: &mut Uids) -> Result<Put, String> {
+    admit(state, key, manifest, Base::New { uid: uids.generate(), idempotency: None })
 }
 
 /// Replaces an object, unless it has changed. The error is admission's first.
-pub fn replace(object: &Object, changed: Value) -> Result<Put, String> {
-    let old = render::value(stored_kind(&object.key), object);
-    let admitted = admitted(&object.key, changed, Some(&old))?;
-    Ok(admitted.put(object.key.clone(), if_unchanged(object), hub(), None))
+pub fn replace(old: &Object, changed: Value, state: &State) -> Result<Put, String> {
+    let shown = render::value(stored_kind(&old.key), old);
+    admit(state, old.key.clone(), changed, Base::Stored { old, shown, is_status_write: false })
 }
 
 pub fn if_unchanged(object: &Object) -> PutMode {
@@ -125,7 +111,9 @@ pub fn note(owner: &Key, severity: EventSeverity, reason: &str, message: &str) -
     }
 }
 
-fn admitted(key: &Key, object: Value, old: Option<&Value>) -> Result<Admitted, String> {
-    admit(stored_kind(key), object, old)
-        .map_err(|errors| errors.first().map(ToString::to_string).unwrap_or_default())
+fn admit(state: &State, key: Key, object: Value, base: Base<'_>) -> Result<Put, String> {
+    let write =
+        muster_admission::Write { kind: stored_kind(&key), key, object, base, tracking: Tracking::None };
+    let verdict = muster_admission::admit(state, &Author::Hub, write);
+    verdict.result.map(|accepted| accepted.put).map_err(Refusal::reason)
 }

@@ -1,6 +1,6 @@
 //! Discovers the member's location and capacity before the agent starts.
 
-use muster_model::{CapacityChange, ClusterSpec, FileSupport, Incarnation, MemberName};
+use muster_model::{Added, CapacityChange, ClusterSpec, FileSupport, Incarnation, MemberName};
 
 use crate::backend::Opened;
 use crate::config::AgentConfig;
@@ -41,7 +41,8 @@ pub(super) async fn found(
     let known = capacity(member, incarnation, entry, nodes, &gpus, opened.fence_refusal().await);
     let data_refusal = opened.data_refusal().unwrap_or_default().into();
     let file_support = file_support(opened, data, config);
-    Ok((CapacityChange { data_refusal, file_support, ..known }, gpus))
+    let capabilities = Added(opened.backend().capabilities());
+    Ok((CapacityChange { data_refusal, file_support, capabilities, ..known }, gpus))
 }
 
 fn file_support(opened: &Opened, data: &DataFolder, config: &AgentConfig) -> FileSupport {

@@ -29,31 +29,35 @@ pub(crate) mod port_variable;
 pub mod process;
 pub mod simulated;
 
+pub use documents::{DocumentKind, Documents, PodDocument};
+pub use error::{BackendError, RefusalReason};
+pub use exec::{Exec, ExecInput, ExecOptions, ExecOutput};
 use futures::future::BoxFuture;
+pub use logs::{LogOptions, LogOutput, LogStream};
+pub use muster_model::{Capabilities, Capability};
+pub use nodes::{NodeList, NodeQuery};
+pub use open::huge_pages;
+pub(crate) use open::{Opened, Opening, open_backend};
+pub(crate) use pod::is_ready;
+pub use pod::{
+    Gang, HeadlessService, ObservedPod, PodData, PodFiles, PodId, PodSpec, PodState, Started, Stop,
+};
 use tokio::sync::watch;
 
 pub use crate::shim::deadline::FenceGrant;
 pub use crate::shim::protocol::StopReason;
 pub use crate::shim::record::{ContainerEnd, ContainerState, ContainerStatus, ExitReason, ExitRecord};
 pub use crate::shim::spec::PodIdentity;
-pub use documents::{DocumentKind, Documents, PodDocument};
-pub use error::{BackendError, RefusalReason};
-pub use exec::{Exec, ExecInput, ExecOptions, ExecOutput};
-pub use logs::{LogOptions, LogOutput, LogStream};
-pub use nodes::{NodeList, NodeQuery};
-pub use open::huge_pages;
-pub(crate) use open::{Opened, Opening, open_backend};
-pub(crate) use pod::is_ready;
-pub use pod::{
-    Capabilities, Gang, HeadlessService, ObservedPod, PodData, PodFiles, PodId, PodSpec, PodState, Started,
-    Stop,
-};
 
 /// A place that runs pods.
 ///
 /// Calls are idempotent: starting a started pod, stopping an ended pod and removing a removed pod all succeed.
 pub trait Backend: Send + Sync {
+    /// Returns what the member tells the hub that it can do. The conformance suite checks each claim.
     fn capabilities(&self) -> Capabilities;
+
+    /// Whether a fence deadline is kept even when agent and shim are killed. This can change while the agent runs.
+    fn can_fence(&self) -> bool;
 
     /// Starts a pod and returns once its command was executed or found impossible to execute, or, where a scheduler comes
     /// first, once the pod was handed to it. The id names it: a second start of one id starts nothing. [`BackendError::TooLate`] when its fence deadline came first,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use muster_model::{Backend as BackendKind, ClusterSpec, PriceClass, Uid};
+use muster_model::{Backend as BackendKind, Capability, ClusterSpec, PriceClass, Uid};
 
 use super::Backend;
 use super::kubernetes::{Access, Inventory, KubernetesBackend, PodExtras};
@@ -100,8 +100,9 @@ impl Opened {
     /// Returns why fence deadlines are not enforced, or `None` if they are. For a cluster, waits for the first trial.
     pub(crate) async fn fence_refusal(&self) -> Option<String> {
         match self {
-            Opened::Here(backend) => (!backend.capabilities().fence)
-                .then(|| "PID namespaces are not permitted on its machine".to_owned()),
+            Opened::Here(backend) => {
+                (!backend.can_fence()).then(|| "PID namespaces are not permitted on its machine".to_owned())
+            }
             Opened::Cluster(backend) => backend.fencing().await.borrow().refusal(),
         }
     }
@@ -117,9 +118,8 @@ impl Opened {
     /// Returns why pods get no working folder and outputs, or `None` if they do.
     pub(crate) fn files_refusal(&self) -> Option<&'static str> {
         match self {
-            Opened::Here(backend) => {
-                backend.capabilities().simulated.then_some("its pods are simulated, and have no files")
-            }
+            Opened::Here(backend) => (!backend.capabilities().has(Capability::Files))
+                .then_some("its pods are simulated, and have no files"),
             Opened::Cluster(backend) => backend.files_refusal(),
         }
     }

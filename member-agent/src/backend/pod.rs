@@ -206,15 +206,6 @@ pub enum PodState {
     },
 }
 
-/// The guarantees of a backend on this machine.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Capabilities {
-    /// Whether a fence deadline is kept even when agent and shim are killed.
-    pub fence: bool,
-    /// Whether pods are only simulated.
-    pub simulated: bool,
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -9,6 +9,7 @@ use super::cpu::CpuSource;
 use super::exporters::{Route, Scraper};
 use super::nvml::NvmlSource;
 use super::sample::{Holder, Readings};
+use crate::backend::Capability;
 use crate::backend::Opened;
 use crate::backend::kubernetes::KubernetesBackend;
 use crate::backend::simulated::Activity;
@@ -38,7 +39,7 @@ impl Source {
                 let route = if is_inside { Route::direct() } else { Route::ApiServer(cluster.client()) };
                 Source::Exporters(cluster.clone(), Scraper::new(route, config.gpu_sample_interval))
             }
-            Opened::Here(backend) if backend.capabilities().simulated => Source::Script,
+            Opened::Here(backend) if !backend.capabilities().has(Capability::Programs) => Source::Script,
             Opened::Here(_) if kind == GpuSource::Nvml => Source::Nvml(NvmlSource::new(gpus, &config.state)),
             Opened::Here(_) => Source::Cpu(CpuSource::new(&config.state)),
         }

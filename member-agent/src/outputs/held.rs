@@ -12,6 +12,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::kept::{self, Kept, Record};
 use super::upload::{Missing, Outcome, Upload, Uploads};
+use crate::backend::Capability;
 use crate::backend::{Backend, ContainerStatus};
 use crate::events::{Events, News};
 use crate::file_tree::{self, blocking};
@@ -44,7 +45,10 @@ impl Outputs {
     pub(crate) fn hold(&mut self, view: &PodView<'_>, end: &PodEnd, containers: &[ContainerStatus]) -> bool {
         let attempt = view.attempt;
         let is_wanted = attempt.spec.rules.files.as_ref().is_some_and(|files| files.outputs.is_some());
-        if !is_wanted || !may_have_outputs(end) || self.uploads.backend.capabilities().simulated {
+        if !is_wanted
+            || !may_have_outputs(end)
+            || !self.uploads.backend.capabilities().has(Capability::Programs)
+        {
             return false;
         }
         let name = view.name();

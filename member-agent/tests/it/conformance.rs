@@ -1,66 +1,45 @@
-//! Conformance tests that all backends must pass. Each case runs in every world below.
+//! The conformance suite. Its input is a backend with the capabilities that it reports.
 
 use muster_member_agent::backend::{
-    BackendError, ExecOptions, ExitReason, LogOptions, PodId, PodState, RefusalReason,
+    BackendError, Capability, ExecOptions, ExecOutput, ExitReason, LogOptions, NodeQuery, PodId, PodState,
+    RefusalReason,
 };
+use muster_member_agent::shim::isolation::IsolationRequest;
 use muster_proto::federation::ExecStreams;
+use serde_json::json;
 
+use crate::cluster_world::ClusterWorld;
 use crate::worlds::{
-    PATIENCE, Script, World, await_end, await_log, await_start, await_state, grant, pod, read_log, state,
-    stop,
+    PATIENCE, ProcessWorld, Script, SimulatedWorld, World, await_end, await_log, await_start, await_state,
+    grant, pod, read_log, state, stop,
 };
 
+/// Runs each case in each world. A case with a capability runs only if the world's backend reports it.
 macro_rules! conformance {
-    (everywhere: $($case:ident),* $(,)? ; where_fences_hold: $($fenced:ident),* $(,)?) => {
-        mod process {
-            $(#[tokio::test]
+    ($($case:ident $(: $needs:ident)?),* $(,)?) => {
+        conformance!(@world process, Some(ProcessWorld::new()), $($case $($needs)?),*);
+        conformance!(@world process_without_namespace, Some(ProcessWorld::with(IsolationRequest::Subreaper)), $($case $($needs)?),*);
+        conformance!(@world simulated, Some(SimulatedWorld::new()), $($case $($needs)?),*);
+        // It exists beside the real clusters that `cargo xtask kube` starts.
+        conformance!(@world kubernetes, ClusterWorld::new(), $($case $($needs)?),*);
+    };
+    (@world $name:ident, $world:expr, $($case:ident $($needs:ident)?),*) => {
+        mod $name {
+            use super::*;
+            $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
             async fn $case() {
-                super::$case(&crate::worlds::ProcessWorld::new()).await;
-            })*
-            $(#[tokio::test]
-            async fn $fenced() {
-                super::$fenced(&crate::worlds::ProcessWorld::new()).await;
-            })*
-        }
-        mod process_without_namespace {
-            use muster_member_agent::shim::isolation::IsolationRequest;
-            $(#[tokio::test]
-            async fn $case() {
-                super::$case(&crate::worlds::ProcessWorld::with(IsolationRequest::Subreaper)).await;
-            })*
-            $(#[tokio::test]
-            async fn $fenced() {
-                super::$fenced(&crate::worlds::ProcessWorld::with(IsolationRequest::Subreaper)).await;
-            })*
-        }
-        mod simulated {
-            $(#[tokio::test]
-            async fn $case() {
-                super::$case(&crate::worlds::SimulatedWorld::new()).await;
-            })*
-            $(#[tokio::test]
-            async fn $fenced() {
-                super::$fenced(&crate::worlds::SimulatedWorld::new()).await;
-            })*
-        }
-        /// On real clusters, which `cargo xtask kube` starts.
-        mod kubernetes {
-            $(#[tokio::test(flavor = "multi_thread")]
-            async fn $case() {
-                let Some(world) = crate::cluster_world::ClusterWorld::new() else { return };
+                let Some(world) = $world else { return };
+                $(if !world.open().await.capabilities().has(Capability::$needs) {
+                    return;
+                })?
                 super::$case(&world).await;
-            })*
-            $(#[tokio::test(flavor = "multi_thread")]
-            async fn $fenced() {
-                let Some(world) = crate::cluster_world::ClusterWorld::new() else { return };
-                super::$fenced(&world).await;
             })*
         }
     };
 }
 
 conformance!(
-    everywhere: exit_codes_are_reported,
+    exit_codes_are_reported,
     a_running_pod_is_observed_with_its_identity,
     stop_ends_a_pod_that_obeys,
     stop_kills_a_pod_that_does_not_obey,
@@ -70,12 +49,64 @@ conformance!(
     an_end_is_told_once_to_who_watches,
     only_an_ended_pod_can_be_removed,
     logs_are_served_and_followed,
-    a_pod_that_is_not_here_is_said_so;
-    where_fences_hold: a_late_start_runs_nothing,
+    a_pod_that_is_not_here_is_said_so,
+    a_late_start_runs_nothing,
     the_fence_ends_a_pod_for_good,
     a_renewal_keeps_a_pod_alive,
     a_renewal_needs_a_fence,
+    commands_run_exactly_with_exec,
+    nodes_are_listed_exactly_with_node_control,
+    a_program_computes_its_log: Programs,
+    a_container_sees_only_its_image: Images,
+    a_container_ends_at_its_memory_limit: Limits,
 );
+
+/// Runs a script to its end, and returns its exit code and its log.
+async fn run(world: &dyn World, script: &str, resources: serde_json::Value) -> (Option<i32>, String) {
+    let backend = world.open().await;
+    let mut template = Script { command: script.to_owned(), ..Script::exits(0, "") }.template();
+    template["spec"]["containers"][0]["resources"] = resources;
+    let spec = pod("script", template);
+    backend.start(spec.clone()).await.unwrap();
+    let exit = await_end(world, &*backend, &spec.id).await;
+    (exit.code, read_log(&*backend, &spec.id, LogOptions::default()).await)
+}
+
+async fn a_program_computes_its_log(world: &dyn World) {
+    let (code, log) = run(world, "echo $((6 * 7))", json!({})).await;
+    assert!(code == Some(0) && log.ends_with("42\n"), "{code:?} {log}");
+}
+
+async fn a_container_sees_only_its_image(world: &dyn World) {
+    let script = format!("test ! -e {}", env!("CARGO_MANIFEST_DIR"));
+    assert_eq!(run(world, &script, json!({})).await.0, Some(0));
+}
+
+async fn a_container_ends_at_its_memory_limit(world: &dyn World) {
+    let script = "exec dd if=/dev/zero of=/dev/null bs=256M count=1";
+    assert_eq!(run(world, script, json!({"limits": {"memory": "64Mi"}})).await.0, Some(137));
+}
+
+async fn commands_run_exactly_with_exec(world: &dyn World) {
+    let backend = world.open().await;
+    let spec = pod("entered", Script::sleeps().template());
+    backend.start(spec.clone()).await.unwrap();
+    await_start(world, &*backend, &spec.id).await;
+    let command = ["sh", "-c", "exit 7"].map(str::to_owned).to_vec();
+    let streams = ExecStreams { stdout: true, ..ExecStreams::default() };
+    let session = backend.exec(spec.id.clone(), ExecOptions { container: None, command, streams }).await;
+    if !backend.capabilities().has(Capability::Exec) {
+        return assert!(matches!(session, Err(BackendError::NoExec(_))), "{session:?}");
+    }
+    let end = tokio::time::timeout(PATIENCE, session.unwrap().output.recv()).await.unwrap();
+    assert!(matches!(end, Some(ExecOutput::Exited(7))), "{end:?}");
+}
+
+async fn nodes_are_listed_exactly_with_node_control(world: &dyn World) {
+    let backend = world.open().await;
+    let nodes = backend.nodes(NodeQuery::default()).await.unwrap();
+    assert_eq!(nodes.is_some(), backend.capabilities().has(Capability::NodeControl));
+}
 
 async fn exit_codes_are_reported(world: &dyn World) {
     let backend = world.open().await;
@@ -146,7 +177,7 @@ async fn a_fence_is_kept_or_refused(world: &dyn World) {
     if started.is_ok() {
         return backend.renew(spec.id.clone(), grant(world.now(), 60_000)).await.unwrap();
     }
-    assert!(!backend.capabilities().fence, "it is offered");
+    assert!(!backend.can_fence(), "it is offered");
     let refused = matches!(&started, Err(BackendError::Refused { reason: RefusalReason::NoFence, .. }));
     assert!(refused, "{started:?}");
     assert_eq!(state(&*backend, &spec.id).await, None);

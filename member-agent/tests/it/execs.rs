@@ -74,7 +74,7 @@ async fn it_has_the_containers_environment_folder_and_limits_and_tells_its_code(
 async fn in_a_namespace_it_sees_the_pods_processes() {
     let world = ProcessWorld::new();
     let backend = world.backend();
-    if !backend.capabilities().fence {
+    if !backend.can_fence() {
         // Without permission for namespaces there is nothing to see.
         return;
     }

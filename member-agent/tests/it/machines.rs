@@ -99,7 +99,7 @@ fn a_user_namespace_that_cannot_be_used_is_done_without() {
     on_machine(refuse_mappings, || async {
         let world = ProcessWorld::new();
         let backend = world.backend();
-        assert!(!backend.capabilities().fence, "no PID namespace can be had here");
+        assert!(!backend.can_fence(), "no PID namespace can be had here");
         let spec = shell("unmapped", "exit 3");
         backend.start(spec.clone()).await.unwrap();
         let exit = await_end(&world, &backend, &spec.id).await;

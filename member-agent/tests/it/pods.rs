@@ -34,7 +34,7 @@ fn document(kind: DocumentKind, name: &str, key: &str, value: &str) -> PodDocume
 async fn init_containers_prepare_what_two_containers_share() {
     let world = ProcessWorld::new();
     let backend = world.backend();
-    if !backend.capabilities().fence {
+    if !backend.can_fence() {
         return;
     }
     let mount = |path: &str| json!([{"name": "shared", "mountPath": path}]);
@@ -81,7 +81,7 @@ async fn secrets_reach_the_pod_and_no_disk() {
     const SECRET: &str = "correct-horse-battery";
     let world = ProcessWorld::new();
     let backend = world.backend();
-    if !backend.capabilities().fence {
+    if !backend.can_fence() {
         return;
     }
     let mut main = container(
@@ -213,7 +213,7 @@ async fn a_pod_that_fills_its_folder_is_evicted_with_a_reason() {
 async fn volumes_are_kept_to_their_size() {
     let world = ProcessWorld::new();
     let backend = world.backend();
-    if !backend.capabilities().fence {
+    if !backend.can_fence() {
         return;
     }
     let mut memory =
@@ -242,7 +242,7 @@ async fn volumes_are_kept_to_their_size() {
 async fn a_mount_that_can_not_be_had_says_which() {
     let world = ProcessWorld::new();
     let backend = world.backend();
-    if !backend.capabilities().fence {
+    if !backend.can_fence() {
         return;
     }
     let mut main = container("main", "true");

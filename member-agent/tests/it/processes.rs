@@ -243,7 +243,7 @@ async fn a_change_is_told_without_polling() {
 async fn a_pod_can_not_reach_processes_outside() {
     let world = ProcessWorld::new();
     let backend = world.backend();
-    if !backend.capabilities().fence {
+    if !backend.can_fence() {
         return;
     }
     let beside = shell("beside", "sleep 3600; :");

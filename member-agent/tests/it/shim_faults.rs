@@ -32,8 +32,8 @@ async fn running_brood(world: &ProcessWorld, backend: &ProcessBackend, name: &st
 async fn a_killed_shim_takes_every_process_along() {
     let world = ProcessWorld::new();
     let backend = world.backend();
-    assert!(backend.capabilities().fence || probe() == Isolation::Subreaper);
-    if !backend.capabilities().fence {
+    assert!(backend.can_fence() || probe() == Isolation::Subreaper);
+    if !backend.can_fence() {
         return;
     }
     let id = running_brood(&world, &backend, "beheaded").await;
@@ -48,7 +48,7 @@ async fn a_killed_shim_takes_every_process_along() {
 async fn without_a_namespace_a_killed_shim_leaves_an_unknown_pod_that_stop_settles() {
     let world = ProcessWorld::with(IsolationRequest::Subreaper);
     let backend = world.backend();
-    assert!(!backend.capabilities().fence);
+    assert!(!backend.can_fence());
     let id = running_brood(&world, &backend, "unknown").await;
     kill(shim_pid(&world, &id), "KILL");
     await_state(&world, &backend, &id, |state| matches!(state, PodState::Unknown { .. }).then_some(())).await;
@@ -220,7 +220,7 @@ async fn a_pod_of_an_earlier_boot_is_lost_and_not_mistaken_for_a_process_of_this
 async fn a_reused_pid_is_not_taken_for_the_shim() {
     let world = ProcessWorld::new();
     let backend = world.backend();
-    if !backend.capabilities().fence {
+    if !backend.can_fence() {
         return;
     }
     let spec = shell("reused", "exec sleep 3600");

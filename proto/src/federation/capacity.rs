@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use muster_model::{
-    CapacityChange, FileSupport, GpuModel, GpuSource, Incarnation, MemberName, NodeLabel, NodeLabels,
-    NodeRun, NodeShape, Notice, Notices, PodRoom, Resources, TimeMs,
+    Added, Capabilities, CapacityChange, FileSupport, GpuModel, GpuSource, Incarnation, MemberName,
+    NodeLabel, NodeLabels, NodeRun, NodeShape, Notice, Notices, PodRoom, Resources, TimeMs,
 };
 
 use super::field::{FieldError, UNKNOWN_VALUE, convert, convert_all, id_bytes, id128, nonempty, required};
@@ -36,6 +36,7 @@ impl From<&CapacityChange> for pb::Capacity {
             trouble: capacity.trouble.to_string(),
             data_refusal: capacity.data_refusal.to_string(),
             file_support: crate::log::LogForm::form(&capacity.file_support),
+            capabilities: crate::log::LogForm::form(&capacity.capabilities),
             notices: capacity.notices.0.iter().map(Into::into).collect(),
             node_labels: capacity.node_labels.0.iter().map(Into::into).collect(),
         }
@@ -76,6 +77,7 @@ impl TryFrom<pb::Capacity> for CapacityChange {
             trouble: capacity.trouble.into(),
             data_refusal: capacity.data_refusal.into(),
             file_support: file_support(capacity.file_support)?,
+            capabilities: Added(Capabilities(capacity.capabilities.unwrap_or_default())),
             notices,
             node_labels: NodeLabels(Arc::new(capacity.node_labels.into_iter().map(Into::into).collect())),
         })

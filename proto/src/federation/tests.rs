@@ -31,11 +31,8 @@ fn capacity() -> CapacityChange {
         }])),
         trouble: "its cluster refuses the agent's credentials".into(),
         data_refusal: "it has no volume for them".into(),
-        file_support: muster_model::FileSupport {
-            disk: "nfs".into(),
-            pod_copy_mib: Some(10_240),
-            refusal: "its pods are simulated".into(),
-        },
+        capabilities: Added(Backend::Process.capabilities()),
+        file_support: FileSupport { disk: "nfs".into(), pod_copy_mib: Some(10_240), refusal: "no".into() },
         notices: muster_model::Notices(vec![muster_model::Notice {
             node: 0,
             is_final: true,

@@ -62,6 +62,7 @@ durable_structs! {
         trouble: trouble,
         data_refusal: data_refusal,
         file_support: file_support,
+        capabilities: capabilities,
         notices: notices,
         game_day: game_day,
     }

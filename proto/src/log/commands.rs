@@ -64,6 +64,7 @@ durable_structs! {
         trouble: trouble,
         data_refusal: data_refusal,
         file_support: file_support,
+        capabilities: capabilities,
         notices: notices,
         node_labels: node_labels,
     }

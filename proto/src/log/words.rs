@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use muster_model::{
-    DocumentHash, DurationMs, Epoch, FileSupport, GpuModel, Key, Kind, Location, MemberName, MicroUsd,
-    Principal, Requirement, Resources, Revision, Selector, Taint, TaintEffect, TimeMs, Toleration, Uid,
+    Capabilities, DocumentHash, DurationMs, Epoch, FileSupport, GpuModel, Key, Kind, Location, MemberName,
+    MicroUsd, Principal, Requirement, Resources, Revision, Selector, Taint, TaintEffect, TimeMs, Toleration,
+    Uid,
 };
 
 use super::FieldError;
@@ -14,6 +15,7 @@ use super::pb::{self, Operator};
 
 durable_newtypes! {
     TimeMs(u64), DurationMs(u64), Revision(u64), Epoch(u64), MicroUsd(i64), Uid(u128), DocumentHash(u128),
+    Capabilities(u64),
     Kind(Arc<str>), MemberName(Arc<str>), Principal(Arc<str>), GpuModel(Arc<str>),
 }
 

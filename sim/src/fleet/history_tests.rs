@@ -228,7 +228,7 @@ fn check_at_rest(mut fleet: Fleet, random: &mut Random) -> Vec<PendingReason> {
 
 fn remove_obstacle(fleet: &mut Fleet, report: &QueueReport) {
     if let Some(head) = &report.behind {
-        let queue = fleet.job(&head.name).workload.as_ref().unwrap().queue.clone();
+        let queue = fleet.job(&head.key().unwrap().name).workload.as_ref().unwrap().queue.clone();
         edit(fleet, &queue, |queue| queue.is_strict = false);
     } else if let Some(short) = report.shortages.first() {
         edit(fleet, &report.cluster_queue, |queue| {

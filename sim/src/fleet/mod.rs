@@ -285,6 +285,7 @@ fn capacity(member: &str, allocatable: Resources, nodes: u32) -> CapacityChange 
         node_labels: NodeLabels::default(),
         trouble: "".into(),
         data_refusal: "".into(),
+        capabilities: muster_model::Added::default(),
         file_support: muster_model::FileSupport::default(),
         notices: Notices::default(),
     }

@@ -78,17 +78,32 @@ fn a_job_needs_both_its_queue_and_its_quota() {
 }
 
 #[test]
+fn victims_leave_their_quota_to_the_preemptor() {
+    for is_gang in ["true", "false"] {
+        let mut fleet = one_queue(6, preempts());
+        set_quota(&mut fleet, 6);
+        fleet.play([with_gang(job("low", "a", 2, 3, 0), is_gang), job("high", "a", 1, 6, 1)]);
+        assert!(!fleet.victims().is_empty(), "{}", fleet.why("high"));
+        assert_eq!(fleet.place("high"), "", "it starts only when the victims have ended");
+        fleet.play([without_queue("later", 1, 1)]);
+        fleet.end_victims();
+        assert_eq!(["low", "high", "later"].map(|name| fleet.place(name)), ["", "cheap", ""]);
+        assert_eq!(used(&fleet), 6);
+    }
+}
+
+#[test]
 fn a_job_preempts_only_if_its_quota_lets_it_start() {
     let mut fleet = one_queue(6, preempts());
-    set_quota(&mut fleet, 10);
-    fleet.play([job("low", "a", 1, 6, 0), job("high", "a", 1, 6, 1)]);
+    set_quota(&mut fleet, 5);
+    fleet.play([job("low", "a", 1, 4, 0), job("high", "a", 1, 6, 1)]);
     assert!(fleet.victims().is_empty());
     assert!(fleet.reason("high").contains("exceeded quota: team"), "{}", fleet.reason("high"));
 
-    set_quota(&mut fleet, 12);
+    set_quota(&mut fleet, 7);
     fleet.wait(1);
     assert_eq!(fleet.victims(), [key("low")]);
-    assert_eq!(used(&fleet), 12, "the preemptor holds its quota while the victim stops");
+    assert_eq!(used(&fleet), 10, "the preemptor holds its quota while the victim stops");
     fleet.play([without_queue("later", 1, 1)]);
     assert_eq!(fleet.place("later"), "");
     fleet.end_victims();

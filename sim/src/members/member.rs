@@ -156,6 +156,7 @@ impl Member {
             node_labels: muster_model::NodeLabels::default(),
             trouble: "".into(),
             data_refusal: "".into(),
+            capabilities: muster_model::Added::default(),
             file_support: muster_model::FileSupport::default(),
             notices: muster_model::Notices::default(),
         }

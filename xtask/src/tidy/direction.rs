@@ -18,8 +18,8 @@ pub struct Arrow {
 }
 
 /// Every package of the workspace. The model is the common language, so that all but `consensus` (bytes in, bytes out)
-/// may speak it. The controller renders the report that `placement` computes, hence that arrow.
-pub const ARROWS: [Arrow; 29] = [
+/// may speak it.
+pub const ARROWS: [Arrow; 32] = [
     Arrow { from: "muster-commit", to: &[] },
     Arrow { from: "muster-mutant", to: &[] },
     Arrow { from: "muster-model", to: &["muster-mutant"] },
@@ -29,7 +29,15 @@ pub const ARROWS: [Arrow; 29] = [
     Arrow { from: "muster-devices", to: &["muster-model"] },
     Arrow { from: "muster-kubeapi", to: &["muster-model", "muster-devices"] },
     Arrow { from: "muster-prices", to: &["muster-model", "muster-kubeapi"] },
-    Arrow { from: "muster-reconcile", to: &["muster-model", "muster-core", "muster-kubeapi"] },
+    Arrow { from: "muster-cel", to: &["muster-model"] },
+    Arrow {
+        from: "muster-admission",
+        to: &["muster-model", "muster-core", "muster-kubeapi", "muster-devices", "muster-cel"],
+    },
+    Arrow {
+        from: "muster-reconcile",
+        to: &["muster-model", "muster-core", "muster-kubeapi", "muster-admission"],
+    },
     Arrow { from: "muster-store", to: &["muster-model", "muster-core"] },
     Arrow { from: "muster-forecast", to: &["muster-model", "muster-core", "muster-placement"] },
     Arrow { from: "muster-traces", to: &["muster-model", "muster-prices"] },
@@ -43,6 +51,23 @@ pub const ARROWS: [Arrow; 29] = [
     Arrow {
         from: "muster-leader",
         to: &["muster-model", "muster-core", "muster-placement", "muster-forecast", "muster-chaos-plan"],
+    },
+    Arrow {
+        from: "muster-views",
+        to: &[
+            "muster-model",
+            "muster-core",
+            "muster-quota",
+            "muster-placement",
+            "muster-leader",
+            "muster-forecast",
+            "muster-kubeapi",
+            "muster-prices",
+            "muster-admission",
+            "muster-api",
+            "muster-proto",
+            "muster-chaos-plan",
+        ],
     },
     Arrow { from: "muster-consensus", to: &["muster-mutant", "muster-proto"] },
     Arrow { from: "muster-chaos-inject", to: &["muster-model", "muster-chaos-plan"] },
@@ -60,7 +85,8 @@ pub const ARROWS: [Arrow; 29] = [
             "muster-prices",
             "muster-reconcile",
             "muster-store",
-            "muster-devices",
+            "muster-admission",
+            "muster-views",
             "muster-api",
             "muster-console",
             "muster-files",

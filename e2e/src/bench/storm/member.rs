@@ -165,6 +165,7 @@ impl Member {
             gpu_source: GpuSource::Simulated,
             agent_version: env!("CARGO_PKG_VERSION").into(),
             agent_level: 0,
+            capabilities: muster_model::Added::default(),
             file_support: FileSupport::default(),
             notices: Notices::default(),
             can_fence: true,

@@ -7,12 +7,13 @@ use serde_json::{Value, json};
 use super::jobs::{explain, placed, submit};
 use super::recorder::{Recorder, any_has, items};
 
-const CLOUD: &str = "/apis/muster.sh/v1alpha1/clusters/cloud";
+const SIMULATED: &str = "/apis/muster.sh/v1alpha1/clusters/sim-001";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn answers_about_faults_keep_their_fields() {
-    let mut recorder = Recorder::start(1);
-    submit(&recorder, &placed(job("stranded", "exec sleep 600", 1), &json!({"spot": "never"}))).await;
+    let mut recorder = Recorder::start_with(1, vec!["--simulate=1".to_owned()]);
+    let on_site = json!({"spot": "never", "clusterSelector": {"matchLabels": {"team": "vision"}}});
+    submit(&recorder, &placed(job("stranded", "exec sleep 600", 1), &on_site)).await;
     explain(&mut recorder, "stranded", |why| why["phase"] == "Running").await;
     // The hub notices the silence after nine seconds, which the steps on the other member fill.
     recorder.verb("chaos partition site --for 30m").await;
@@ -82,17 +83,18 @@ async fn stop_chaos(recorder: &mut Recorder) {
     }
 }
 
-/// The hub accepts these faults by the backend that the Cluster declares. Their effect does not matter here.
+/// A simulated member reports no capability, so the hub accepts these faults by the backend that its Cluster declares. Their
+/// effect does not matter here.
 async fn inject_cluster_faults(recorder: &mut Recorder) {
     let patch = json!({"spec": {"backend": "kubernetes"}}).to_string();
     let body = Some(("application/merge-patch+json", patch.into()));
     let api = recorder.federation.api();
-    let reply = api.request_as(Method::PATCH, CLOUD, "application/json", body).await.unwrap();
+    let reply = api.request_as(Method::PATCH, SIMULATED, "application/json", body).await.unwrap();
     assert!(reply.status.is_success(), "{}", reply.failure());
     let on_pods = ["node-drain", "node-kill", "pod-kill", "gpu-failure", "spot-notice", "zone-loss"];
     let on_storage = ["slow-disk --delay 1ms", "full-disk", "store-outage"];
     let on_links = ["outage", "delay --delay 1ms", "bandwidth --rate 1Mi", "silence"];
     for kind in on_pods.iter().chain(&on_storage).chain(&on_links) {
-        recorder.verb(&format!("chaos {kind} cloud --for 1s")).await;
+        recorder.verb(&format!("chaos {kind} sim-001 --for 1s")).await;
     }
 }

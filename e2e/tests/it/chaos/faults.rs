@@ -130,7 +130,7 @@ async fn a_pause_ends_with_its_guard_and_one_lever_refuses_new_faults() {
         }
     }
     for (args, why) in [
-        (["chaos", "partition", "nobody", "--for", "5s"], "target: there is no member or replica"),
+        (["chaos", "partition", "nobody", "--for", "5s"], "target: there is no member or hub replica"),
         (["chaos", "partition", &member, "--for", "2h"], "ttl: must be from 1s to 1h"),
         (["chaos", "partition", &member, "--for", "soon"], "for: must be a duration"),
         (["chaos", "drain", "controller-1", "--for", "5s"], "target: controller-1 is a replica"),

@@ -44,7 +44,7 @@ async fn requests_follow_weights_and_are_repeated_only_if_no_replica_received_th
     large["spec"]["containers"][0]["resources"] = json!({"limits": {"nvidia.com/gpu": 64}});
     world.apply(&large).await;
     let answer = world.admin.wait_for("503").await;
-    assert!(answer.contains("has no ready replica: large: ") && answer.contains("GPU"), "{answer}");
+    assert!(answer.contains("has no ready serving replica: large: ") && answer.contains("GPU"), "{answer}");
 
     // This Pod counts as ready, but does not listen.
     let mut deaf = pod("deaf");

@@ -19,7 +19,7 @@ impl Unusable {
     /// Checks all clusters at once and reports the causes. Fails if no member is left, unless a federation that has run before
     /// only waits for API servers.
     pub async fn find(members: &[MemberEntry], has_run: bool) -> Result<Unusable, Failure> {
-        let clusters = members.iter().filter(|member| member.backend == "kubernetes");
+        let clusters = members.iter().filter(|member| member.is_cluster());
         let checks = clusters.map(|member| async move { Some((member, check(member).await.err()?)) });
         let failed: Vec<_> = join_all(checks).await.into_iter().flatten().collect();
         let causes: Vec<String> = failed.iter().map(|(member, error)| cause(member, error)).collect();

@@ -6,7 +6,8 @@ use std::path::Path;
 use muster_controller::quantity;
 use muster_member_agent::{DISK_NAME_MAX_BYTES, FenceConfig, PodExtras, UidRange};
 use muster_model::{
-    Backend, ClusterSpec, GpuModel, Location, NodeShape, PriceClass, Resources, Taint, TaintEffect,
+    Backend, Capability, ClusterSpec, GpuModel, Location, NodeShape, PriceClass, Resources, Taint,
+    TaintEffect,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -130,6 +131,16 @@ pub struct GpuEntry {
 }
 
 impl MemberEntry {
+    /// Whether members with this entry's backend have a capability. False for an unknown backend.
+    pub fn has(&self, capability: Capability) -> bool {
+        Backend::of_word(&self.backend).is_some_and(|backend| backend.capabilities().has(capability))
+    }
+
+    /// Whether the agent runs its pods through the API server of a cluster.
+    pub fn is_cluster(&self) -> bool {
+        self.has(Capability::NodeControl)
+    }
+
     /// Converts the entry to the agent's type.
     pub fn to_agent(&self) -> Result<muster_member_agent::MemberEntry, Failure> {
         let nodes = self.nodes.iter().enumerate().map(|(i, node)| node.shape(i));
@@ -343,7 +354,7 @@ fn check(members: &[MemberEntry]) -> Result<(), String> {
         if members[..i].iter().any(|other| other.name == member.name) {
             return Err(format!("{}: {:?} appears twice", field("name"), member.name));
         }
-        let is_cluster = member.backend == "kubernetes";
+        let is_cluster = member.is_cluster();
         match &member.price_class {
             Some(class) => one_of(field("priceClass"), class, &["onPrem", "onDemand", "spot"])?,
             None if is_cluster && member.location.is_none() => {}
@@ -355,7 +366,7 @@ fn check(members: &[MemberEntry]) -> Result<(), String> {
                 field("location")
             ));
         }
-        one_of(field("backend"), &member.backend, &["process", "simulated", "kubernetes"])?;
+        one_of(field("backend"), &member.backend, &Backend::ALL.map(Backend::word))?;
         if is_cluster && !member.nodes.is_empty() {
             return Err(format!(
                 "{}: a kubernetes member has the Nodes of its cluster; leave it out",
@@ -396,96 +407,13 @@ fn check(members: &[MemberEntry]) -> Result<(), String> {
 }
 
 fn check_uid_range(member: &MemberEntry) -> Result<(), &'static str> {
+    let shares_one_user = member.has(Capability::Programs) && !member.has(Capability::Isolation);
     match member.uid_range {
-        Some(_) if member.backend != "process" => Err("only a process member has one; leave it out"),
+        Some(_) if !shares_one_user => Err("only a process member has one; leave it out"),
         Some(range) if !range.is_valid() => Err("first and last must be in order, from 1000 to 2147483647"),
         Some(_) | None => Ok(()),
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_default_members_are_well_formed() {
-        let members = load(None, &[], 0).expect("they are our own");
-        assert_eq!(members.len(), 4);
-        assert_eq!(members.iter().filter(|member| member.price_class.as_deref() == Some("spot")).count(), 2);
-    }
-
-    #[test]
-    fn what_is_wrong_is_named() {
-        for (text, message) in [
-            ("members: []", "members: at least one is needed"),
-            (
-                "members: [{name: A, location: {provider: aws, region: r}, priceClass: spot}]",
-                "members[0].name: must be 1 to 63 lower case letters, digits and '-'",
-            ),
-            (
-                "members: [{name: a, location: {provider: aws, region: r}, priceClass: cheap}]",
-                "members[0].priceClass: \"cheap\" must be one of onPrem, onDemand, spot",
-            ),
-            (
-                "members: [{name: a, priceClass: spot}]",
-                "members[0].location: needed, such as {provider: onprem, region: berlin}",
-            ),
-            ("members: [{name: a}]", "members[0].priceClass: needed: onPrem, onDemand or spot"),
-        ] {
-            let file: MembersFile = serde_saphyr::from_str(text).expect("YAML");
-            assert_eq!(check(&file.members), Err(message.to_owned()));
-        }
-    }
-
-    #[test]
-    fn a_cluster_brings_its_own_nodes() {
-        let entry = |rest: &str| {
-            let text = format!(
-                "members: [{{name: a, location: {{provider: p, region: r}}, priceClass: onPrem, {rest}}}]"
-            );
-            serde_saphyr::from_str::<MembersFile>(&text).expect("YAML").members
-        };
-        let nodes = "nodes: [{count: 1, cpu: '1', memory: 1Gi}]";
-        for (rest, message) in [
-            (
-                format!("backend: kubernetes, {nodes}"),
-                "members[0].nodes: a kubernetes member has the Nodes of its cluster; leave it out",
-            ),
-            (
-                "cacheSize: lots".to_owned(),
-                "members[0].cacheSize: \"lots\" must be bytes as a quantity above 0, such as 500Gi",
-            ),
-            ("sharedDisk: ''".to_owned(), "members[0].sharedDisk: must be a name of 1 to 256 bytes"),
-            ("context: c".to_owned(), "members[0].context: only a kubernetes member has one; leave it out"),
-            (
-                "uidRange: {first: 0, last: 9}".to_owned(),
-                "members[0].uidRange: first and last must be in order, from 1000 to 2147483647",
-            ),
-            (
-                "datasetVolume: {emptyDir: {}}".to_owned(),
-                "members[0].datasetVolume: only a kubernetes member needs it; leave it out",
-            ),
-            (
-                "backend: kubernetes, datasetVolume: /data".to_owned(),
-                "members[0].datasetVolume: must be one volume in Pod syntax, without a name, such as {nfs: {server: 10.0.0.9, path: /datasets}}",
-            ),
-        ] {
-            assert_eq!(check(&entry(&rest)), Err(message.to_owned()));
-        }
-        assert_eq!(check(&entry("backend: kubernetes, context: c")), Ok(()));
-        let alone =
-            serde_saphyr::from_str::<MembersFile>("members: [{name: a, backend: kubernetes}]").expect("YAML");
-        assert_eq!(check(&alone.members), Ok(()), "its Nodes tell where it is");
-        assert!(alone.members[0].to_agent().expect("sound").asks_nodes);
-    }
-
-    #[test]
-    fn contexts_are_members_by_themselves() {
-        let contexts = ["gke_Proj_eu-west4_gpu".to_owned(), "arn:aws:eks:eu-1:1:cluster/b".to_owned()];
-        let members = load(None, &contexts, 0).expect("two clusters");
-        let names: Vec<&str> = members.iter().map(|member| &*member.name).collect();
-        assert_eq!(names, ["gke-proj-eu-west4-gpu", "arn-aws-eks-eu-1-1-cluster-b"]);
-        assert_eq!(members[0].to_agent().expect("sound").spec.backend, Backend::Kubernetes);
-        assert!(load(None, &["a".to_owned(), "A".to_owned()], 0).is_err(), "the same name twice");
-    }
-}
+mod tests;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use muster_api::audit::{AuditQuery, AuditRecord, ChainCheck, ReplicaOutcome, Verification};
 use muster_api::{Verbatim, routes, to_json};
+use search::SearchArgs;
 
 use super::grid::Widths;
 use super::hub::HubArgs;
@@ -15,7 +16,6 @@ use super::output::{DataFormat, TableFormat};
 use super::screen::{self, Paint, Tone, harmless};
 use crate::client::Api;
 use crate::exit::Exit;
-use search::SearchArgs;
 
 /// Poll interval for new records.
 const FOLLOW_EVERY: Duration = Duration::from_millis(500);
@@ -43,7 +43,7 @@ pub struct AuditArgs {
 enum AuditCommand {
     /// Read the audit chain and the ledger of every hub replica and check each link
     #[command(
-        after_help = "Exit code: 0 if every replica has all records unchanged; 1 if one is damaged or was not checked."
+        after_help = "Exit code: 0 if every hub replica has all records unchanged; 1 if one is damaged or was not checked."
     )]
     Verify(VerifyArgs),
     /// Print the last audit records
@@ -127,7 +127,7 @@ fn verdict(answer: &Verification, paint: Paint) -> String {
 /// Reports damage only where a check has found it.
 fn conclusion(answer: &Verification) -> String {
     if answer.whole {
-        return "all replicas have the same records, none missing, none changed\n".to_owned();
+        return "all hub replicas have the same records, none missing, none changed\n".to_owned();
     }
     let mut is_damaged = false;
     let mut unchecked = Vec::new();
@@ -140,9 +140,9 @@ fn conclusion(answer: &Verification) -> String {
         }
     }
     let mut out = String::from(if is_damaged {
-        "records are missing or changed; replace the damaged replica, which then copies them from its peers\n"
+        "records are missing or changed; replace the damaged hub replica, which then copies them from its peers\n"
     } else {
-        "the checked replicas have the same records, none missing, none changed\n"
+        "the checked hub replicas have the same records, none missing, none changed\n"
     });
     if !unchecked.is_empty() {
         out += &format!(
@@ -337,7 +337,7 @@ mod tests {
               record 3 is missing
             controller-1: ledger: whole, 8 records up to 9, 001122334455
             controller-2: not checked: no answer in time
-            records are missing or changed; replace the damaged replica, which then copies them from its peers
+            records are missing or changed; replace the damaged hub replica, which then copies them from its peers
             not checked: controller-2; verify again when `muster replicas` shows all
         "#]]
         .assert_eq(&verdict(&answer, Paint::default()));
@@ -349,7 +349,7 @@ mod tests {
             json!({"whole": false, "replicas": [{"name": "a"}, {"name": "b", "error": "no answer in time"}]}),
         );
         expect![[r#"
-            the checked replicas have the same records, none missing, none changed
+            the checked hub replicas have the same records, none missing, none changed
             not checked: b; verify again when `muster replicas` shows all
         "#]]
         .assert_eq(&conclusion(&answer));

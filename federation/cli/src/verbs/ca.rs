@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use muster_api::keys::{Authorities, Laggard, RotateAuthority};
 use muster_api::routes;
+use muster_api::words::RotationPhase;
 
 use super::grid::grid;
 use super::hub::HubArgs;
@@ -96,7 +97,7 @@ async fn rotate(args: &RotateArgs) -> anyhow::Result<Exit> {
                 return Err(error.about(advice).into());
             }
         };
-        if answer.phase == "stable" {
+        if answer.phase == RotationPhase::Stable {
             line.finish_and_clear();
             screen::print(&text(&answer))?;
             screen::print("users of other kubeconfigs get a new certificate with `muster kubeconfig`\n")?;
@@ -115,9 +116,9 @@ fn waiting(answer: &Authorities) -> String {
 }
 
 fn phase(answer: &Authorities) -> &'static str {
-    match answer.phase.as_str() {
-        "distributing" => "distributing the new authority",
-        "issuing" => "issuing certificates from the new authority",
+    match answer.phase {
+        RotationPhase::Distributing => "distributing the new authority",
+        RotationPhase::Issuing => "issuing certificates from the new authority",
         _ => "one authority",
     }
 }
@@ -127,7 +128,8 @@ fn text(answer: &Authorities) -> String {
     let rows: Vec<_> =
         answer.authorities.iter().map(|pin| vec![pin.clone(), usage(pin).to_owned()]).collect();
     let mut out = format!("{}\n\n{}", phase(answer), grid(&["AUTHORITY", "USE"], &rows));
-    let row = |laggard: &Laggard| vec![laggard.kind.clone(), laggard.name.clone(), laggard.reason.clone()];
+    let row =
+        |laggard: &Laggard| vec![laggard.kind.to_string(), laggard.name.clone(), laggard.reason.clone()];
     let waiting: Vec<_> = answer.waiting_for.iter().map(row).collect();
     if !waiting.is_empty() {
         out.push('\n');

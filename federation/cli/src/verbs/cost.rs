@@ -108,7 +108,7 @@ fn is_measured(row: &CostRow) -> bool {
 fn gap_warnings(answer: &CostReport) -> impl Iterator<Item = String> {
     answer.ledger.missing.iter().map(|gap| {
         format!(
-            "bookings {} to {} are not on this replica yet: the sum lacks them; ask again, or another replica",
+            "bookings {} to {} are not on this hub replica yet: the sum lacks them; ask again, or another hub replica",
             gap.from, gap.to
         )
     })
@@ -183,7 +183,7 @@ mod tests {
 
             $15.50 since 2026-10-22T00:00:00Z until 2026-11-01T00:00:00Z
             $4.20 of it on idle GPUs
-            bookings 1 to 2 are not on this replica yet: the sum lacks them; ask again, or another replica
+            bookings 1 to 2 are not on this hub replica yet: the sum lacks them; ask again, or another hub replica
         "#]]
         .assert_eq(&table(&answer, false, Paint::default()));
         expect![[r#"

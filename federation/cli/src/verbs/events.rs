@@ -57,7 +57,7 @@ fn table(answer: &EventList, wide: bool, now: TimeMs, paint: Paint) -> String {
     let row = |event: &Event| {
         let mut row = vec![
             since(&harmless(&event.last), now),
-            paint.word(&harmless(&event.r#type)),
+            paint.word(&harmless(event.r#type.as_str())),
             harmless(&event.reason),
             harmless(&event.object),
         ];

@@ -15,6 +15,7 @@ use muster_api::chaos::PlanHashRequest;
 use muster_api::common::Empty;
 use muster_api::game_day_report::{GameDayReport, GameDayRuns};
 use muster_api::routes;
+use muster_api::words::GameDayVerdict;
 
 use self::text::{plan_text, report_text};
 use super::chaos::granted;
@@ -267,5 +268,5 @@ async fn report(args: &ReportArgs) -> anyhow::Result<Exit> {
 }
 
 fn exit_of(report: &GameDayReport) -> Exit {
-    if report.verdict.as_deref() == Some("Passed") { Exit::Done } else { Exit::No }
+    if report.verdict == Some(GameDayVerdict::Passed) { Exit::Done } else { Exit::No }
 }

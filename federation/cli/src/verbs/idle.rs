@@ -159,7 +159,7 @@ fn table(list: &IdleList, now: TimeMs) -> String {
 
 fn row(job: &IdleJob, now: TimeMs) -> Vec<String> {
     let short = |seconds| DurationMs::from_secs(seconds).short();
-    let mut state = job.state.clone();
+    let mut state = job.state.to_string();
     if let Some(end) = job.due_at.as_ref().or(job.postponed_until.as_ref())
         && let Ok(end) = muster_controller::parse_time(end)
     {
@@ -173,7 +173,7 @@ fn row(job: &IdleJob, now: TimeMs) -> Vec<String> {
         dollars(&job.hourly),
         format!("{} of {}", short(job.idle_seconds), short(job.window_seconds)),
         job.policy.clone().unwrap_or_else(|| "<none>".to_owned()),
-        job.action.clone(),
+        job.action.to_string(),
         state,
     ];
     cells.iter().map(|cell| harmless(cell)).collect()

@@ -23,7 +23,7 @@ pub struct InspectArgs {
 enum InspectVerb {
     /// Read the log of a stopped hub replica: its files, position, last entries, and any corruption
     #[command(
-        after_help = "Exit code: 0 if a replica would start from it, 1 if it would refuse it, 73 if it cannot be read."
+        after_help = "Exit code: 0 if a hub replica would start from it, 1 if it would refuse it, 73 if it cannot be read."
     )]
     Log(LogArgs),
     /// Read the newest snapshot of a hub replica, or a backup, and check its objects against its digest
@@ -85,7 +85,7 @@ fn unreadable(error: &anyhow::Error) -> Failure {
 fn log_text(report: &LogReport) -> String {
     let verdict = match (&report.position, &report.refusal) {
         (Some(position), _) => position_text(position),
-        (None, Some(refusal)) => format!("A replica would refuse it: {refusal}\n"),
+        (None, Some(refusal)) => format!("A hub replica would refuse it: {refusal}\n"),
         (None, None) => String::new(),
     };
     let segments: Vec<_> = report.segments.iter().map(segment_row).collect();

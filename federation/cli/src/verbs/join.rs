@@ -99,7 +99,7 @@ fn fits(entry: &MemberEntry, name: &str) -> Result<(), String> {
     if entry.name != name {
         return Err(format!("name: it is {:?}, and the member that joins is {name:?}", entry.name));
     }
-    if entry.backend != "kubernetes" {
+    if !entry.is_cluster() {
         return Err(format!("backend: {:?} must be kubernetes", entry.backend));
     }
     match &entry.context {

@@ -137,6 +137,7 @@ async fn submit(api: Api, name: String, mut pod: PodArgs, window: Duration) -> R
     let job = JobArgs::single(name, pod, ["/bin/sh", "-c", pod::PROGRAM].map(str::to_owned).into());
     let facts = job.pod.options.ask(&api, &job.pod.gpus).await?;
     let mut manifest = job.manifest(&facts)?;
+    super::run::limits::add(&api, &mut manifest).await;
     let metadata = &mut manifest["metadata"];
     metadata["labels"][LABEL] = json!("true");
     metadata["annotations"][IdleRule::ANNOTATION] = json!(format!("{}s", window.as_secs()));

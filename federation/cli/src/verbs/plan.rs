@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use muster_api::plan::{JobPlan, PlacementReview};
+use muster_api::words::Verdict;
 use muster_api::{Verbatim, routes, to_json};
 use serde_json::Value;
 
@@ -97,9 +98,9 @@ fn with_placements(objects: Vec<Value>, default_namespace: &str) -> Vec<Value> {
 
 /// Returns the exit code for the worst verdict. An unknown verdict counts as waiting.
 fn worst(jobs: &[Verbatim<JobPlan>]) -> Exit {
-    let exits = jobs.iter().map(|job| match job.verdict.as_str() {
-        "now" => Exit::Done,
-        "never" => Exit::Never,
+    let exits = jobs.iter().map(|job| match job.verdict {
+        Verdict::Now => Exit::Done,
+        Verdict::Never => Exit::Never,
         _ => Exit::No,
     });
     exits

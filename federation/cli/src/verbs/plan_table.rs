@@ -3,6 +3,7 @@
 use comfy_table::{Attribute, Cell, CellAlignment, Color, ContentArrangement, Table};
 use muster_api::Verbatim;
 use muster_api::plan::{ClusterPlan, JobPlan, PriceLine, Split, SplitPart};
+use muster_api::words::{CostKind, Verdict};
 use muster_model::BUILT_IN_SOURCE;
 
 use super::grid::{grid, pairs};
@@ -84,9 +85,9 @@ fn split(split: &Split) -> String {
 
 fn headline(job: &JobPlan, paint: Paint) -> String {
     let name = paint.tone(Tone::Strong, &harmless(&job.job));
-    let verdict = paint.word(&harmless(&job.verdict));
+    let verdict = paint.word(&harmless(job.verdict.as_str()));
     match place(job) {
-        Some(place) if job.verdict == "now" => format!("{name}: {verdict}, on {place}"),
+        Some(place) if job.verdict == Verdict::Now => format!("{name}: {verdict}, on {place}"),
         _ => format!("{name}: {verdict}: {}", harmless(&job.summary)),
     }
 }
@@ -188,11 +189,11 @@ fn basis(line: &PriceLine) -> String {
 }
 
 /// Returns the display name of a cost line's kind.
-fn kind(kind: &str) -> &str {
+fn kind(kind: &CostKind) -> &str {
     match kind {
-        "transferWait" => "transfer wait",
-        "queueWait" => "queue wait",
-        other => other,
+        CostKind::TransferWait => "transfer wait",
+        CostKind::QueueWait => "queue wait",
+        other => other.as_str(),
     }
 }
 

@@ -99,7 +99,7 @@ fn progress(replica: &Replica, paint: Paint) -> Vec<String> {
     let digest = replica.digest.as_deref().unwrap_or("-").chars().take(DIGEST_DIGITS).collect();
     vec![
         replica.name.clone(),
-        paint.word(&replica.role),
+        paint.word(replica.role.as_str()),
         index(replica.applied),
         index(replica.committed),
         digest,

@@ -23,13 +23,13 @@ pub struct RestoreArgs {
     /// The folder for `muster up --state`: all replicas of a hub on this machine
     #[arg(long, value_name = "DIR", required_unless_present = "config", conflicts_with = "config")]
     state: Option<PathBuf>,
-    /// Number of replicas; pass the same number to `muster up`
+    /// Number of hub replicas; pass the same number to `muster up`
     #[arg(long, value_name = "1|3|5", default_value = "3", value_parser = ["1", "3", "5"], conflicts_with = "config")]
     controllers: String,
     /// The configuration of one hub replica (`muster controller --config`): restore all of them before you start the first
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Name of that replica [default: from the configuration]
+    /// Name of that hub replica [default: from the configuration]
     #[arg(long, value_name = "NAME", conflicts_with = "state")]
     name: Option<String>,
     /// The key file of the lost hub [default: DIR/keys/secrets.key, or from the configuration]
@@ -88,7 +88,7 @@ async fn restore_one(args: &RestoreArgs, file: &Path) -> anyhow::Result<(Found, 
     if keys != config.key_file() {
         next += &format!(" --secrets-key {}", keys.display());
     }
-    Ok((found, format!("{next}, once all replicas are restored from this backup")))
+    Ok((found, format!("{next}, once all hub replicas are restored from this backup")))
 }
 
 async fn find(args: &RestoreArgs, federation: Option<&str>, scratch: &Path) -> Result<Found, Failure> {

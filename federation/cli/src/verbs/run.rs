@@ -3,6 +3,7 @@
 pub mod gpus;
 mod headings;
 mod indexes;
+pub mod limits;
 mod manifest;
 pub mod metrics;
 mod options;
@@ -95,6 +96,7 @@ pub async fn run(mut args: RunArgs) -> anyhow::Result<Exit> {
     let api = args.hub.api()?;
     let facts = args.job.pod.options.ask(&api, &args.job.pod.gpus).await?;
     let mut manifest = args.manifest(&facts)?;
+    limits::add(&api, &mut manifest).await;
     if args.plan {
         return plan::show(&api, vec![manifest], None).await;
     }

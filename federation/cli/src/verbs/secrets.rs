@@ -83,7 +83,7 @@ fn add_key(args: &AddKeyArgs) -> anyhow::Result<Exit> {
     let added = muster_controller::secrets::add_key(&args.file);
     let id = added.map_err(|error| Failure::input(format!("--file: {error}")))?;
     screen::print(&format!(
-        "key {id} added to {}; when every replica has the file, `muster secrets rotate --to {id}`\n",
+        "key {id} added to {}; when every hub replica has the file, `muster secrets rotate --to {id}`\n",
         args.file.display()
     ))?;
     Ok(Exit::Done)

@@ -48,7 +48,7 @@ fn table(list: &ServiceList) -> String {
     for ServiceRow { namespace, name, reason, .. } in
         list.services.iter().filter(|service| service.ready == 0)
     {
-        lines.push(harmless(&format!("{namespace}/{name} has no ready replica: {reason}")));
+        lines.push(harmless(&format!("{namespace}/{name} has no ready serving replica: {reason}")));
     }
     for name in &list.silent_gateways {
         lines.push(harmless(&format!("The gateway {name} does not report, so nothing is scaled down; if it is gone, run `muster delete gateway {name}`.")));

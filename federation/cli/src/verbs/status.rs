@@ -160,7 +160,7 @@ fn member(member: &MemberUsage, paint: Paint) -> Vec<String> {
         harmless(&member.name),
         top::status_cell(member, paint),
         harmless(&member.location),
-        harmless(&member.price_class),
+        harmless(member.price_class.as_str()),
         top::gpus(&member.usage.gpus),
     ]
 }

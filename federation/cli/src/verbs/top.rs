@@ -125,7 +125,7 @@ fn table(answer: &Top, wide: bool, paint: Paint) -> String {
     let member_row = |member: &MemberUsage| {
         let mut row = row(&member.name, status_cell(member, paint), &member.usage, paint);
         if wide {
-            row.extend([harmless(&member.location), harmless(&member.price_class)]);
+            row.extend([harmless(&member.location), harmless(member.price_class.as_str())]);
         }
         row
     };

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use http::{Method, StatusCode};
 use muster_api::jobs::Explanation;
 use muster_api::routes;
+use muster_api::words::JobPhase;
 use muster_model::MissingOutputs;
 use serde_json::Value;
 
@@ -80,7 +81,7 @@ impl TrackedJob {
         match outcome {
             Outcome::Complete => Ok(()),
             Outcome::Failed(message) => {
-                let explanation = self.explanation().await.filter(|it| it.phase == "Failed");
+                let explanation = self.explanation().await.filter(|it| it.phase == JobPhase::Failed);
                 let cause = explanation.map_or_else(|| message.clone(), |it| harmless(&it.summary));
                 Err(Failure::negative(format!("job {name} failed: {cause}")))
             }

@@ -20,7 +20,7 @@ pub struct UpgradeArgs {
 enum UpgradeVerb {
     /// Show whether all hub replicas run the new version, and when its features are enabled
     Status(UpgradeVerbArgs),
-    /// Enable the new version's features; no replica can be downgraded afterwards
+    /// Enable the new version's features; no hub replica can be downgraded afterwards
     Finish(UpgradeVerbArgs),
 }
 
@@ -52,11 +52,11 @@ fn text(answer: &Upgrade) -> String {
     let level = answer.feature_level;
     match (answer.possible_level, &answer.rises_at) {
         (None, _) => {
-            format!("feature level {level}; a replica does not answer, `muster replicas` shows which\n")
+            format!("feature level {level}; a hub replica does not answer, `muster replicas` shows which\n")
         }
         (Some(possible), Some(rises)) => format!(
-            "feature level {level}; every replica supports {possible}. It rises at {rises}, or now with `muster upgrade finish`.\n\
-             Until then each replica can go back to the older version.\n"
+            "feature level {level}; every hub replica supports {possible}. It rises at {rises}, or now with `muster upgrade finish`.\n\
+             Until then each hub replica can go back to the older version.\n"
         ),
         (Some(_), None) => format!("feature level {level}: no upgrade is under way\n"),
     }

@@ -60,7 +60,7 @@ fn with_advice(failure: Failure, reference: &str) -> Failure {
 fn render(answer: &Explanation, paint: Paint) -> String {
     let name = paint.tone(Tone::Strong, &harmless(&answer.job));
     let mut out =
-        format!("{name}: {}: {}\n", paint.word(&harmless(&answer.phase)), harmless(&answer.summary));
+        format!("{name}: {}: {}\n", paint.word(&harmless(answer.phase.as_str())), harmless(&answer.summary));
     let mut facts = standing::facts(answer.queue.as_ref());
     facts.extend(answer.evicted.as_deref().map(|cause| ("Evicted", harmless(cause))));
     if let Some(position) = answer.position {

@@ -163,7 +163,7 @@ pub enum DriverError {
         source: MachineError,
     },
     /// An earlier turn failed, or `stop` was called.
-    #[error("this replica has stopped; restart it")]
+    #[error("this hub replica has stopped; restart it")]
     Stopped,
 }
 

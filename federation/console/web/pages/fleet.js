@@ -27,7 +27,7 @@ const MEMBERS = [
   { title: 'State', cell: (member) => html`<${State} state=${member.status} />` },
   { title: 'Location', cell: locationOf, style: 'minor' },
   { title: 'Class', cell: (member) => priceClassOf(member), style: 'extra' },
-  { title: 'GPU model', cell: (member) => member.models.map(({ model }) => html`<div>${model}</div>`), style: 'extra' },
+  { title: 'GPU type', cell: (member) => member.models.map(({ model }) => html`<div>${model}</div>`), style: 'extra' },
   { title: 'Per GPU hour', cell: pricesOf, style: 'number minor' },
   { title: 'Nodes', cell: (member) => number(member.nodes), style: 'number extra' },
   { title: 'GPUs', cell: (member) => number(member.gpus.total), style: 'number' },

@@ -59,7 +59,7 @@ impl Files for FilesService {
         let (_, _extensions, FilesRequest { method, uri, body, .. }) = request.into_parts();
         let hub = &self.uploads.store.hub;
         let answer = if hub.leads().is_none() {
-            Err(ApiStatus::service_unavailable("this replica does not lead; ask the leader"))
+            Err(ApiStatus::service_unavailable("this hub replica does not lead; ask the leader"))
         } else {
             check_not_revoked(hub, &member)?;
             let answer = Box::pin(answer_member(&self.uploads, &member.name, &method, &uri, body));

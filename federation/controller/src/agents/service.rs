@@ -264,7 +264,8 @@ impl pb::federation_server::Federation for AgentService {
         // So must the newest authorities: a renewal after a rotation step must meet that step's requirements.
         if let Some(authorities) = state.get(&authority_key()) {
             let newest = self.certificates.until(authorities.meta.revision);
-            let late = |_| Status::unavailable("this replica lacks the hub's newest authorities; try again");
+            let late =
+                |_| Status::unavailable("this hub replica lacks the hub's newest authorities; try again");
             tokio::time::timeout(AUTHORITIES_PATIENCE, newest).await.map_err(late)?;
         }
         let from = status_of(&state, &member.name).renewed_from(now);

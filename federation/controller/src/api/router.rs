@@ -35,6 +35,7 @@ use super::pods::{nodes, serve};
 use super::users::sessions::{self, SessionVerb};
 use super::users::{signing_requests, token_requests};
 use super::watch::stream;
+use crate::api::objects::reply;
 use crate::config::Limits;
 use crate::identity::strangers::Visitor;
 use crate::random::random_id;
@@ -328,15 +329,17 @@ async fn resource(call: &Call, request: &Request, body: &Bytes) -> Answered {
         Verb::Get => Box::pin(read::get(call, request)).await,
         Verb::List => Box::pin(read::list(call, request)).await,
         Verb::Watch => Box::pin(stream::stored(call, request)).await,
-        Verb::Create => Box::pin(write::create(call, request, body, complete)).await,
+        Verb::Create => {
+            Box::pin(reply::to(call, request, write::create(call, request, body, complete))).await
+        }
         Verb::Update | Verb::Patch if request.resource.kind == "Workload" => {
             Box::pin(workloads::update(call, request, body)).await
         }
-        Verb::Update => Box::pin(write::update(call, request, body)).await,
+        Verb::Update => Box::pin(reply::to(call, request, write::update(call, request, body))).await,
         Verb::Patch if apply::is_asked(call, request) => {
-            Box::pin(apply::answer(call, request, body, complete)).await
+            Box::pin(reply::to(call, request, apply::apply(call, request, body, complete))).await
         }
-        Verb::Patch => Box::pin(write::patch(call, request, body)).await,
+        Verb::Patch => Box::pin(reply::to(call, request, write::patch(call, request, body))).await,
         Verb::Delete => Box::pin(delete::one(call, request, body)).await,
         Verb::DeleteCollection => Box::pin(delete::collection(call, request, body)).await,
     }

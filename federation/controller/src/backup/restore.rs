@@ -152,7 +152,7 @@ impl Backup {
             }
         }
         ensure!(place.id != 0, "replicas: id 0");
-        ensure!(place.founders.contains(&place.id), "the replica is not among the founders");
+        ensure!(place.founders.contains(&place.id), "the hub replica is not among the founders");
         for unfinished in [UNFINISHED_LOG, UNFINISHED_HISTORY].map(|name| folder.join(name)) {
             if unfinished.exists() {
                 fs::remove_dir_all(&unfinished)?;

@@ -6,7 +6,6 @@
 //!  calendar, test_jobs, conditions, hit_pods --probing--> the pure leader's game days
 //! ```
 
-mod calendar;
 mod conditions;
 mod hit_pods;
 mod probing;
@@ -14,7 +13,6 @@ mod push;
 mod replica;
 mod test_jobs;
 
-pub use calendar::next_run;
 pub use probing::Prober;
 pub use push::{late_members, orders_of, tell, told_members};
 pub use replica::{guard_replica, hold_replica, report_fault, sent_order, start_host};

@@ -7,14 +7,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use muster_api::routes;
+use muster_api::words::ReplicaRole;
 use muster_core::{RunningDay, State};
 use muster_leader::{ChaosFacts, Input, Reading};
 use muster_model::{GameDaySpec, Kind, Probe, ProbeKind, TimeMs, kinds};
+use muster_views::game_days::calendar::{blackout_end, next_run};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 
-use super::calendar::{blackout_end, next_run};
 use super::{conditions, hit_pods, test_jobs};
 use crate::clock::monotonic;
 use crate::config::Allowed;
@@ -155,7 +156,7 @@ async fn call_replicas(hub: Hub, answers: watch::Sender<Vec<Arc<str>>>) {
                     .peers()
                     .get(*id, &routes::REPLICA)
                     .await
-                    .is_some_and(|answer| answer.replica.role != "learner")
+                    .is_some_and(|answer| answer.replica.role != ReplicaRole::Learner)
             {
                 answering.push(name.as_str().into());
             }

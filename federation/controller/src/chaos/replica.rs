@@ -108,7 +108,7 @@ impl PeerLink {
     async fn ask(&self) -> anyhow::Result<Vec<FaultOrder>> {
         let at = self.next.fetch_add(1, Ordering::Relaxed);
         let others = self.peers.others();
-        let to = others.get(at % others.len().max(1)).context("there is no other replica")?;
+        let to = others.get(at % others.len().max(1)).context("there is no other hub replica")?;
         let request = HttpRequest {
             method: "GET".to_owned(),
             // A replica's name may have any characters, and the hub compares it without unescaping it.
@@ -133,7 +133,7 @@ impl PeerLink {
 
 impl FaultLink for PeerLink {
     async fn report(&self, _: &str, _: Uid, _: FaultNews) -> Result<ReportReply, LinkError> {
-        Err(LinkError("a replica reports when it runs".to_owned()))
+        Err(LinkError("a hub replica reports when it runs".to_owned()))
     }
 
     async fn orders(&self) -> Result<Vec<FaultOrder>, LinkError> {

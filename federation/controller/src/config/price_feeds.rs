@@ -6,9 +6,9 @@ use std::time::Duration;
 use reqwest::redirect::Policy;
 use reqwest::{Client, Url};
 
-const RULE: &str = "is not allowed as a price feed; add it to priceFeeds in the configuration of every replica, or to MUSTER_PRICE_FEEDS";
-const WEBHOOK_RULE: &str = "is not allowed as a webhook; add it to notifierUrls in the configuration of every replica, or to MUSTER_NOTIFIER_URLS";
-const PROBE_RULE: &str = "is not allowed for a probe; add it to probeUrls in the configuration of every replica, or to MUSTER_PROBE_URLS";
+const RULE: &str = "is not allowed as a price feed; add it to priceFeeds in the configuration of every hub replica, or to MUSTER_PRICE_FEEDS";
+const WEBHOOK_RULE: &str = "is not allowed as a webhook; add it to notifierUrls in the configuration of every hub replica, or to MUSTER_NOTIFIER_URLS";
+const PROBE_RULE: &str = "is not allowed for a probe; add it to probeUrls in the configuration of every hub replica, or to MUSTER_PROBE_URLS";
 
 /// Folders and URLs, each with everything below it.
 #[derive(Clone, Debug)]

@@ -14,7 +14,7 @@ pub enum StartError {
     Keys(PathBuf),
     /// The hub has removed this replica.
     #[error(
-        "this replica was removed from the hub; to use the machine again, delete {} and run `muster replicas add`",
+        "this hub replica was removed from the hub; to use the machine again, delete {} and run `muster replicas add`",
         .0.display()
     )]
     Removed(PathBuf),

@@ -29,10 +29,10 @@ const FEW_ITEMS: usize = 256;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HistoryError {
     /// A read or write failed. History is not trusted again until the replica restarts.
-    #[error("the history of this replica cannot be used: {0}")]
+    #[error("the history of this hub replica cannot be used: {0}")]
     Failed(String),
     /// The replica is ending.
-    #[error("the replica is ending")]
+    #[error("the hub replica is ending")]
     Ended,
     /// The answer would be too long.
     #[error(
@@ -79,7 +79,7 @@ impl Shared {
         if failed.is_none() {
             let reason = match error.kind() {
                 io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-                    "the disk is full; nothing acknowledged is lost: free space, then restart this replica"
+                    "the disk is full; nothing acknowledged is lost: free space, then restart this hub replica"
                         .to_owned()
                 }
                 _ => error.to_string(),

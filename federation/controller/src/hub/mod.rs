@@ -6,6 +6,7 @@
 
 mod applied_batches;
 mod archive;
+mod duties;
 mod handle;
 mod machine;
 mod meters;
@@ -18,6 +19,7 @@ pub mod watch_cache;
 
 pub use applied_batches::{AppliedBatch, BatchReceiver};
 pub use archive::Archive;
+pub use duties::Term;
 pub use handle::{Hub, HubError, HubParts};
 pub use machine::{HubMachine, View};
 pub use meters::{BackupStatus, Counted, Histogram, JobGroup, JobState, JobSums, Meters, Tally, TeamTally};

@@ -24,21 +24,20 @@ use muster_proto::raft::pb::peer_transport_client::PeerTransportClient;
 use muster_proto::raft::pb::{Batch, Frame, Hello};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
+#[cfg(not(test))]
+use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status, Streaming};
-
-use crate::config::{Address, ControllerConfig, KnownReplicas};
-use crate::identity::certificates::Certificates;
-
-#[cfg(not(test))]
-use tokio::net::TcpStream;
 // This package's tests reach replicas only over turmoil's simulated network.
 #[cfg(test)]
 use turmoil::net::TcpStream;
+
+use crate::config::{Address, ControllerConfig, KnownReplicas};
+use crate::identity::certificates::Certificates;
 
 /// Raft messages that may wait for one peer; more are dropped and repeated by raft.
 const OUTBOX_MAX: usize = 4_096;
@@ -196,7 +195,7 @@ impl Peers {
         } else {
             self.link(at).map(|link| link.channel)
         };
-        let channel = channel.ok_or_else(|| Status::unavailable("no such replica"))?;
+        let channel = channel.ok_or_else(|| Status::unavailable("no such hub replica"))?;
         let mut client = ReplicaClient::new(channel)
             .max_encoding_message_size(MESSAGE_MAX)
             .max_decoding_message_size(MESSAGE_MAX);

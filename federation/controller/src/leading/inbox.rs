@@ -7,6 +7,7 @@ use muster_kubeapi::access::Visibility;
 use muster_leader::{DayPlan, LeaseTimes, PoolOutlook, SessionId};
 use muster_model::{JobSpec, Key, MemberName, ToHub};
 use muster_placement::{Memory, PlacementReport};
+use muster_views::Viewer;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
@@ -74,7 +75,7 @@ pub(super) enum Message {
     },
     Queue {
         limit: usize,
-        explains: bool,
+        explains_to: Option<Viewer>,
         visible: Visibility,
         queue: Option<String>,
         reply: oneshot::Sender<Option<Waiting>>,
@@ -126,12 +127,12 @@ impl LeaderInbox {
     pub async fn waiting(
         &self,
         limit: usize,
-        explains: bool,
+        explains_to: Option<Viewer>,
         visible: Visibility,
         queue: Option<String>,
     ) -> Option<Waiting> {
         let (reply, waiting) = oneshot::channel();
-        self.0.send(Message::Queue { limit, explains, visible, queue, reply }).await.ok()?;
+        self.0.send(Message::Queue { limit, explains_to, visible, queue, reply }).await.ok()?;
         waiting.await.ok()?
     }
 
@@ -150,9 +151,11 @@ impl LeaderInbox {
     }
 
     /// Explains a job; `None` if this replica does not lead, or the job is not there.
-    pub async fn explain(&self, query: JobQuery) -> Option<Explained> {
-        let (reply, report) = oneshot::channel();
+    pub async fn explain(&self, query: JobQuery, viewer: &Viewer) -> Option<Explained> {
+        let (reply, explained) = oneshot::channel();
         self.0.send(Message::Explain { query, reply }).await.ok()?;
-        report.await.ok()?
+        let mut explained = explained.await.ok()??;
+        explained.report.hide_jobs(&|job| viewer.may_name(job));
+        Some(explained)
     }
 }

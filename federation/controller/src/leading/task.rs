@@ -314,11 +314,13 @@ impl Task {
                 let lease = self.leader.as_ref().and_then(|reign| reign.leader.lease(&member));
                 let _ = reply.send(lease);
             }
-            Message::Queue { limit, explains, visible, queue, reply } => {
+            Message::Queue { limit, explains_to, visible, queue, reply } => {
                 let state = self.parts.hub.stale();
                 let filter = Filter::new(&state, &visible, queue.as_deref());
                 let _ = reply.send(
-                    self.leader.as_ref().map(|reign| Waiting::of(&reign.leader, limit, explains, &filter)),
+                    self.leader
+                        .as_ref()
+                        .map(|reign| Waiting::of(&reign.leader, limit, explains_to.as_ref(), &filter)),
                 );
             }
             Message::DayPlan { day, reply } => {

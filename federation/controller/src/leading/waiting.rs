@@ -7,6 +7,7 @@ use muster_core::State;
 use muster_kubeapi::access::Visibility;
 use muster_leader::Leader;
 use muster_model::{Key, kinds};
+use muster_views::Viewer;
 
 use crate::clock::monotonic;
 
@@ -83,12 +84,20 @@ impl<'a> Filter<'a> {
 
 impl Waiting {
     /// Lists the first `limit` visible jobs. Positions count all jobs.
-    pub(super) fn of(leader: &Leader, limit: usize, explains: bool, filter: &Filter<'_>) -> Waiting {
+    pub(super) fn of(
+        leader: &Leader,
+        limit: usize,
+        explains_to: Option<&Viewer>,
+        filter: &Filter<'_>,
+    ) -> Waiting {
         let shown =
             || leader.waiting_in_order().take(SEARCHED_MAX).zip(1..).filter(|(key, _)| filter.shows(key));
         let total = filter.count(leader).unwrap_or_else(|| shown().count() as u64);
         let first = shown().take(limit.min(total as usize)).filter_map(|(key, position)| {
-            let reason = if explains { leader.summarize_stored(key, monotonic())? } else { String::new() };
+            let reason = match explains_to {
+                Some(viewer) => leader.summarize_stored(key, &|job| viewer.may_name(job), monotonic())?,
+                None => String::new(),
+            };
             Some(WaitingJob { key: key.clone(), position, reason })
         });
         Waiting { total, first: first.collect() }

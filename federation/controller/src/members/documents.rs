@@ -18,10 +18,9 @@ use muster_core::State;
 use muster_kubeapi::kinds::{self, Reference};
 use muster_kubeapi::pod_security::{Policy, is_label};
 use muster_leader::SessionId;
-use muster_model::{DesiredAttempt, Epoch, Event, Key, ToMember};
+use muster_model::{DesiredAttempt, Epoch, Event, JobSpec, Key, ToMember};
 use muster_proto::federation::{AttemptDocuments, DocumentKind, HubMessage, PodDocument, PodSecurity};
 
-use super::claims;
 use super::selecting::{self, Selectors};
 use crate::secrets::{KeyId, SealError, Vault};
 
@@ -155,7 +154,7 @@ impl TravellingDocuments {
             let selecting = self.selectors.selecting(attempt, state);
             let named = Named { attempt: Arc::clone(attempt), references, selecting };
             let documents = self.documents(attempt.epoch, &named, state);
-            let has_claims = claims::documents(&attempt.spec).next().is_some();
+            let has_claims = claim_templates(&attempt.spec).next().is_some();
             if !named.references.is_empty()
                 || !named.selecting.is_empty()
                 || has_claims
@@ -170,7 +169,7 @@ impl TravellingDocuments {
 
     fn documents(&self, epoch: Epoch, named: &Named, state: &State) -> AttemptDocuments {
         let mut left = ATTEMPT_MAX_BYTES;
-        let mut documents: Vec<PodDocument> = claims::documents(&named.attempt.spec).collect();
+        let mut documents: Vec<PodDocument> = claim_templates(&named.attempt.spec).collect();
         for key in named.references.union(&named.selecting) {
             let found = open(&self.vault, state, key).unwrap_or_else(|error| {
                 tracing::error!(epoch = epoch.0, %error, "a Secret was not sent with its attempt");
@@ -259,4 +258,19 @@ fn in_messages(attempts: Vec<AttemptDocuments>) -> Vec<HubMessage> {
         messages.push(HubMessage::Documents(part));
     }
     messages
+}
+
+/// Returns the copies of the templates that travel with a job.
+fn claim_templates(spec: &JobSpec) -> impl Iterator<Item = PodDocument> {
+    let mut by_name = BTreeMap::<Arc<str>, PodDocument>::new();
+    for claim in &spec.constraints.device_claims {
+        let (Some(name), Some(text)) = (&claim.template, &claim.spec) else { continue };
+        let mut data = BTreeMap::from([("spec".to_owned(), Bytes::copy_from_slice(text.as_bytes()))]);
+        if claim.gpus > 0 {
+            data.insert(PodDocument::COUNTED.to_owned(), Bytes::new());
+        }
+        let document = PodDocument { kind: DocumentKind::ClaimTemplate, name: name.to_string(), data };
+        by_name.insert(Arc::clone(name), document);
+    }
+    by_name.into_values()
 }

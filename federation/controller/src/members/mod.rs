@@ -8,7 +8,6 @@
 //! ```
 
 mod arrivals;
-mod claims;
 mod documents;
 pub mod exec_relay;
 mod execs;
@@ -19,7 +18,6 @@ mod silent_pods;
 mod streams;
 
 pub use arrivals::{Arrivals, HandshakeSlot};
-pub use claims::ClaimResolver;
 pub use documents::TravellingDocuments;
 pub use exec_relay::NotTaken;
 pub use execs::{Caller, ExecPipe, Execs, broken};

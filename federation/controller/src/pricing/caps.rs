@@ -1,12 +1,12 @@
 //! Warning Events for running jobs whose price has risen above their `maxHourlyCost`.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use muster_core::State;
 use muster_kubeapi::kinds::{StoredKind, admit};
 use muster_model::{Command, Key, Kind, Object, PutMode, kinds};
-use muster_placement::{OverCap, View, over_cap};
+use muster_placement::{OverCap, over_cap};
+use muster_views::prices::view;
 use serde_json::json;
 
 use crate::clock::now;
@@ -20,7 +20,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// Maximum Events per check; the rest wait for the next one.
 const EVENTS_MAX: usize = 1_000;
 
-/// Runs until it is dropped. An Event expires after an hour and is then created again.
+/// Runs for one term. An Event expires after an hour and is then created again.
 pub async fn run(hub: Hub) {
     let [mut books, mut placements] =
         [kinds::PRICE_BOOK, kinds::PLACEMENT].map(|kind| hub.moved(&Kind::new(kind)));
@@ -31,29 +31,13 @@ pub async fn run(hub: Hub) {
             Ok(()) = placements.changed() => {}
         }
         tokio::time::sleep(PAUSE).await;
-        for event in hub.leads().map(|_| missing_events(&hub.stale())).unwrap_or_default() {
+        for event in missing_events(&hub.stale()) {
             if let Err(error) = hub.propose(event).await {
                 tracing::warn!(%error, "a warning about maxHourlyCost was not stored; trying again later");
                 break;
             }
         }
     }
-}
-
-/// The warning for one job, if it runs above its cap.
-pub fn cap_warning(state: &State, job: &Key) -> Option<String> {
-    let object = state.get(job).filter(|object| object.job().is_some_and(|job| job.is_live()))?;
-    over_cap(&view(state), object, state.attempts_of(object)).map(|over| format!("the job {over}"))
-}
-
-/// The objects that decide the price and the cap of a running job.
-pub fn priced_objects(state: &State) -> Vec<Arc<Object>> {
-    let kinds = [kinds::CLUSTER, kinds::PRICE_BOOK, kinds::PLACEMENT].map(Kind::new);
-    kinds.iter().flat_map(|kind| state.list(kind, None, None)).cloned().collect()
-}
-
-fn view(state: &State) -> View {
-    View::new(priced_objects(state).iter(), state.revision())
 }
 
 fn missing_events(state: &State) -> Vec<Command> {

@@ -36,13 +36,13 @@ struct Reading {
     task: AbortOnDropHandle<()>,
 }
 
-/// Runs until it is dropped.
+/// Runs for one term.
 pub async fn run(hub: Hub, allowed: Allowed) {
     let (mut readings, turns) = (BTreeMap::<Key, Reading>::new(), Arc::new(Semaphore::new(READS_MAX)));
     loop {
         tokio::time::sleep(TICK).await;
         let (state, mut before) = (hub.stale(), std::mem::take(&mut readings));
-        for book in state.list(&Kind::new(kinds::PRICE_BOOK), None, None).filter(|_| hub.leads().is_some()) {
+        for book in state.list(&Kind::new(kinds::PRICE_BOOK), None, None) {
             let Some((_, feed)) = feed_of(book) else { continue };
             let current = before.remove(&book.key).filter(|reading| !reading.is_outdated(book, feed));
             readings.insert(

@@ -6,17 +6,15 @@ mod caps;
 mod feeds;
 mod fetch;
 
+pub use fetch::retry_after;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::{Allowed, ControllerConfig};
 use crate::hub::Hub;
 
-pub use caps::{cap_warning, priced_objects};
-pub use fetch::retry_after;
-
-/// Starts both tasks. They are idle while this replica does not lead.
+/// Starts both duties.
 pub fn start(hub: &Hub, config: &ControllerConfig, cancel: &CancellationToken) {
-    let feeds = feeds::run(hub.clone(), Allowed::new(&config.price_feeds));
-    tokio::spawn(cancel.clone().run_until_cancelled_owned(feeds));
-    tokio::spawn(cancel.clone().run_until_cancelled_owned(caps::run(hub.clone())));
+    let allowed = Allowed::new(&config.price_feeds);
+    hub.spawn_duty(cancel, move |hub| feeds::run(hub, allowed.clone()));
+    hub.spawn_duty(cancel, caps::run);
 }

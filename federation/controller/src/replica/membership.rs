@@ -46,7 +46,7 @@ pub async fn find_place(config: &ControllerConfig) -> anyhow::Result<()> {
         return check_alone(config, &certificates).await.with_context(unusable);
     }
     tracing::info!(
-        "the folder has no log; waiting until the hub lists this replica, see `muster replicas add`"
+        "the folder has no log; waiting until the hub lists this hub replica, see `muster replicas add`"
     );
     loop {
         if let Some(set) = newest

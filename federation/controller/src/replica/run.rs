@@ -112,13 +112,14 @@ async fn run_unboxed(
     let edges = Edges::start(&config, &own, &hub, published.batches, sealing, &cancel)?;
     if let Some(backups) = config.backups.clone() {
         let store = Arc::clone(&edges.uploads.store);
-        tokio::spawn(cancel.clone().run_until_cancelled_owned(back_up(store, backups, config.cluster())));
+        let cluster_id = config.cluster();
+        hub.spawn_duty(&cancel, move |_| back_up(Arc::clone(&store), backups.clone(), cluster_id));
     }
     edges.serve(ports, &config, group, &certificates, &cancel);
 
     let result = tokio::select! {
-        result = stopped.wait() => result.context("the replica cannot go on"),
-        error = history.failed() => Err(error).context("the replica cannot go on"),
+        result = stopped.wait() => result.context("the hub replica cannot go on"),
+        error = history.failed() => Err(error).context("the hub replica cannot go on"),
         () = Box::pin(follow_set(&hub, &config.data_dir)) => Err(StartError::Removed(config.data_dir.clone()).into()),
         () = cancel.cancelled() => {
             handle.shutdown();
@@ -138,7 +139,7 @@ fn folder_identity(config: &ControllerConfig) -> anyhow::Result<Identity> {
     let known = KnownReplicas::of(config).with_context(unusable)?;
     anyhow::ensure!(!known.is_removed(), StartError::Removed(config.data_dir.clone()));
     let own = known.set.named(&config.name).and_then(|own| ReplicaId::new(own.id));
-    let replica = own.context("it belongs to a replica of another name").with_context(unusable)?;
+    let replica = own.context("it belongs to a hub replica of another name").with_context(unusable)?;
     let identity = Identity { cluster: ClusterId(config.group().with_context(unusable)?), replica };
     log_store::check_owner(&config.data_dir.join("raft"), identity).with_context(unusable)?;
     Ok(identity)
@@ -147,13 +148,14 @@ fn folder_identity(config: &ControllerConfig) -> anyhow::Result<Identity> {
 /// Starts the background tasks.
 fn start_upkeep(config: &ControllerConfig, hub: &Hub, vault: &Vault, cancel: &CancellationToken) {
     tokio::spawn(compare_clocks(hub.clone(), cancel.clone()));
-    tokio::spawn(upgrade(hub.clone(), cancel.clone()));
-    tokio::spawn(cancel.clone().run_until_cancelled_owned(maintain_access(hub.clone())));
-    tokio::spawn(cancel.clone().run_until_cancelled_owned(reconcile(hub.clone())));
-    tokio::spawn(cancel.clone().run_until_cancelled_owned(resolve_claims(hub.clone())));
-    tokio::spawn(cancel.clone().run_until_cancelled_owned(reclaim_idle(hub.clone())));
+    hub.spawn_duty(cancel, upgrade);
+    hub.spawn_duty(cancel, maintain_access);
+    hub.spawn_duty(cancel, reconcile);
+    hub.spawn_duty(cancel, resolve_claims);
+    hub.spawn_duty(cancel, reclaim_idle);
+    let vault = vault.clone();
     let webhooks = Allowed::new(&config.notifier_urls);
-    tokio::spawn(cancel.clone().run_until_cancelled_owned(notify(hub.clone(), vault.clone(), webhooks)));
+    hub.spawn_duty(cancel, move |hub| notify(hub, vault.clone(), webhooks.clone()));
     crate::pricing::start(hub, config, cancel);
     tokio::spawn(keep_whole(hub.history().clone(), hub.clone(), cancel.clone()));
 }
@@ -244,7 +246,9 @@ impl Sealing {
             copy: config.authority_file(),
             cluster_id,
         };
-        tokio::spawn(refresh.run(cancel.clone()));
+        let refresh = Arc::new(refresh);
+        tokio::spawn(Arc::clone(&refresh).run(cancel.clone()));
+        hub.spawn_duty(cancel, move |_| Arc::clone(&refresh).lead());
         Sealing { vault, certificates, sessions, states, rotation }
     }
 }
@@ -269,7 +273,8 @@ impl Edges {
     ) -> anyhow::Result<Edges> {
         let Sealing { vault, certificates, sessions, states, rotation } = sealing;
         let uploads = store::start(config, hub, &vault, cancel)?;
-        tokio::spawn(cancel.clone().run_until_cancelled_owned(change_replicas(Arc::clone(&uploads.store))));
+        let store = Arc::clone(&uploads.store);
+        hub.spawn_duty(cancel, move |_| change_replicas(Arc::clone(&store)));
         let (mirrors, streams, execs) = (Arc::<Mirrors>::default(), Streams::default(), Execs::default());
         let parts = LeaderParts {
             hub: hub.clone(),

@@ -24,7 +24,7 @@ pub fn is_sealed(kind: &Kind) -> bool {
 pub enum SealError {
     /// This replica does not have the key.
     #[error(
-        "{what} needs the sealing key {id}, which is not in {}: add its line to the file, from another replica or from where \
+        "{what} needs the sealing key {id}, which is not in {}: add its line to the file, from another hub replica or from where \
          you keep it; it is read within a second",
         .file.display()
     )]

@@ -151,7 +151,7 @@ impl Disk {
         if used + size <= self.share_bytes {
             return Ok(());
         }
-        let message = "the namespace's files and aborted uploads take twice its quota on a replica's disk; \
+        let message = "the namespace's files and aborted uploads take twice its quota on a hub replica's disk; \
                        try again when its other uploads have ended, or raise store.namespaceMib";
         Err(Error::Refused { status: 507, message: message.to_owned() })
     }
@@ -174,7 +174,7 @@ impl Disk {
         let needed = self.reserve_bytes + WRITING_BYTES_MAX as u64;
         if u128::from(disk.blocks_available()) * u128::from(disk.fragment_size()) < u128::from(needed) {
             return full(
-                "a replica's disk has no room above store.reserveMib; free room with `muster store`, \
+                "a hub replica's disk has no room above store.reserveMib; free room with `muster store`, \
                  enlarge the disk, or set store.bucket",
             );
         }

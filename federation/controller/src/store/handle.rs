@@ -190,7 +190,8 @@ impl Store {
                 Err(Error::NotFound(_)) => {}
                 // After damage elsewhere, a silent replica can have the only intact copy.
                 Err(_) => {
-                    let silent = "a replica that may have the files does not answer; start it, or try again";
+                    let silent =
+                        "a hub replica that may have the files does not answer; start it, or try again";
                     failure.get_or_insert_with(|| Error::Unavailable(silent.to_owned()));
                 }
             }

@@ -137,7 +137,7 @@ impl Replica {
             FilesClient::new(self.channel.clone()).max_decoding_message_size(MAX_FILES_MESSAGE_BYTES);
         Box::pin(async move {
             let Ok(Ok(answer)) = tokio::time::timeout(limit, client.send(request)).await else {
-                return Err(Error::Unavailable("a replica does not answer".to_owned()));
+                return Err(Error::Unavailable("a hub replica does not answer".to_owned()));
             };
             let answer = answer.into_inner();
             let message = || String::from_utf8_lossy(&answer.body).into_owned();
@@ -163,5 +163,5 @@ pub fn parse_uri(uri: &str) -> Option<PackKey> {
 }
 
 fn no_majority() -> Error {
-    Error::Unavailable("a majority of the replicas does not have the files yet; try again".to_owned())
+    Error::Unavailable("a majority of the hub replicas does not have the files yet; try again".to_owned())
 }

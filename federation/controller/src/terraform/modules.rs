@@ -27,7 +27,7 @@ pub enum ModuleError {
     #[error("this version has no module {0}")]
     Unknown(String),
     #[error(
-        "the hub has no folder for custom modules: set terraform.modules in the configuration of every replica, or MUSTER_TERRAFORM_MODULES"
+        "the hub has no folder for custom modules: set terraform.modules in the configuration of every hub replica, or MUSTER_TERRAFORM_MODULES"
     )]
     NoFolder,
     #[error("cannot read {0}: {1}; a module is a folder with its .tf files and member.sh")]

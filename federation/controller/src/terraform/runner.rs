@@ -25,6 +25,7 @@ use super::values::Values;
 use super::version::version_of;
 use crate::clock::now;
 use crate::config::TerraformConfig;
+use crate::hub::Term;
 use crate::hub::{Hub, HubError};
 use crate::identity::certificates::Certificates;
 use crate::identity::pki::ca_pin;
@@ -79,21 +80,12 @@ impl Runner {
 
     /// Runs until it is cancelled.
     pub async fn run(self, cancel: CancellationToken) {
-        let mut status = self.0.hub.consensus().roles();
-        loop {
-            if let Some(term) = self.0.hub.leads() {
-                let reign = CancellationToken::child_token(&cancel);
-                self.reign(term, reign).await;
-            }
-            tokio::select! {
-                () = cancel.cancelled() => return,
-                changed = status.changed() => if changed.is_err() { return },
-            }
-        }
+        self.0.hub.clone().in_each_term(cancel, |term| self.reign(term)).await;
     }
 
     /// Executes committed intents until this replica loses leadership.
-    async fn reign(&self, term: u64, cancel: CancellationToken) {
+    async fn reign(&self, term: Term) {
+        let Term { number: term, over: cancel } = term;
         let hub = &self.0.hub;
         let mut reign = Reign {
             parts: Arc::clone(&self.0),
@@ -103,10 +95,9 @@ impl Runner {
             began: Instant::now(),
             runs: JoinSet::new(),
         };
-        let (mut status, mut moved) = (hub.consensus().roles(), hub.moved(&Kind::new(kinds::BURST_POOL)));
-        let is_over = || hub.leads() != Some(term);
+        let mut moved = hub.moved(&Kind::new(kinds::BURST_POOL));
         let mut next = RunInput::Begin;
-        while !is_over() {
+        while !cancel.is_cancelled() {
             // The first read must include all commits of earlier leaders.
             let is_first = matches!(next, RunInput::Begin);
             let state = if is_first { hub.linearizable().await.map(Arc::new) } else { Ok(hub.stale()) };
@@ -115,13 +106,11 @@ impl Runner {
             }
             tokio::select! {
                 () = cancel.cancelled() => break,
-                _ = status.changed() => {}
                 _ = moved.changed() => {}
                 Some(Ok(ended)) = reign.runs.join_next() => reign.step(ended, &hub.stale()).await,
                 () = tokio::time::sleep(LOOK) => {}
             }
         }
-        cancel.cancel();
         while reign.runs.join_next().await.is_some() {}
     }
 }

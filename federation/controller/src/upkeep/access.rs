@@ -16,8 +16,8 @@ use crate::random::random_uid;
 /// The longest and the shortest pause between passes.
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 const PAUSE_MIN: Duration = Duration::from_millis(20);
-/// Interval at which a follower checks whether it leads.
-const STANDBY: Duration = Duration::from_millis(500);
+/// The longest pause after a slow pass.
+const REST_MAX: Duration = Duration::from_millis(500);
 /// Maximum writes of one pass.
 const BATCH: usize = 256;
 /// How long an expired credential stays, so that its user learns the reason for a refusal.
@@ -29,13 +29,9 @@ pub async fn maintain_access(hub: Hub) {
     let (roles, mut view) = (Kind::new(CLUSTER_ROLES), hub.view());
     while view.wait_for(|view| view.state.feature_level() >= level::ACCESS).await.is_ok() {
         let (mut moved, began) = (hub.moved(&roles), Instant::now());
-        if hub.leads().is_none() {
-            tokio::time::sleep(STANDBY).await;
-            continue;
-        }
         let is_settled = pass(&hub).await;
         // Thousands of roles make a pass slow, so the pause grows with it.
-        tokio::time::sleep(began.elapsed().clamp(PAUSE_MIN, STANDBY)).await;
+        tokio::time::sleep(began.elapsed().clamp(PAUSE_MIN, REST_MAX)).await;
         if is_settled {
             drop(tokio::time::timeout(PAUSE_MAX, moved.changed()).await);
         }

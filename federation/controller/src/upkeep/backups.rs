@@ -20,7 +20,7 @@ const LOOK: Duration = Duration::from_secs(1);
 /// The pause after a failure starts at one second, and doubles up to this.
 const RETRY_MAX: DurationMs = DurationMs::HOUR;
 
-/// Runs until it is dropped.
+/// Takes the backups of one term.
 pub async fn back_up(store: Arc<Store>, config: BackupConfig, cluster_id: u128) {
     let schedule = config.check().expect("a replica starts only with a valid configuration");
     let backups = Backups { store, config, schedule, cluster_id };
@@ -29,12 +29,7 @@ pub async fn back_up(store: Arc<Store>, config: BackupConfig, cluster_id: u128) 
     let mut failures = 0;
     loop {
         tokio::time::sleep(LOOK).await;
-        if hub.leads().is_none() || awaits_first_level(hub) {
-            hub.meters().set_backups(None);
-            due = TimeMs(0);
-            continue;
-        }
-        if now() < due {
+        if awaits_first_level(hub) || now() < due {
             continue;
         }
         let mut status = hub.meters().backups().unwrap_or_default();
@@ -54,6 +49,13 @@ pub async fn back_up(store: Arc<Store>, config: BackupConfig, cluster_id: u128) 
             }
         }
         hub.meters().set_backups(Some(status));
+    }
+}
+
+/// Only the leader reports on backups.
+impl Drop for Backups {
+    fn drop(&mut self) {
+        self.store.hub.meters().set_backups(None);
     }
 }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use muster_admission::ClaimResolver;
 use muster_core::State;
 use muster_model::{
     Command, DeviceClaim, DurationMs, Job, JobPhase, JobSpec, Key, Kind, Object, Precondition, Put, PutMode,
@@ -16,7 +17,6 @@ use muster_model::{
 use crate::blocking;
 use crate::clock::now;
 use crate::hub::{Hub, hub_principal};
-use crate::members::ClaimResolver;
 
 /// The interval between passes over new jobs. Every tenth pass also takes the resolved ones.
 const LOOK: Duration = Duration::from_millis(200);
@@ -26,15 +26,11 @@ const TEMPLATE_PATIENCE: DurationMs = DurationMs::from_secs(2);
 /// Maximum concurrent writes.
 const CONCURRENT: usize = 16;
 
-/// Resolves claims whenever this replica leads.
+/// Resolves claims during one term.
 pub async fn resolve_claims(hub: Hub) {
     let mut waiting = WaitingJobs::default();
     for pass in (0..FULL_EVERY).cycle() {
         tokio::time::sleep(LOOK).await;
-        if hub.leads().is_none() {
-            waiting = WaitingJobs::default();
-            continue;
-        }
         let state = hub.stale();
         waiting.follow(&hub, &state);
         let jobs = waiting.keys.iter().filter_map(|key| state.get(key));

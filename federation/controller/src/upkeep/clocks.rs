@@ -46,7 +46,7 @@ fn tell(clocks: &Clocks, could_lead: bool) {
         (true, false) => {
             tracing::error!(
                 off_ms,
-                "this machine's clock is off those of the other replicas: this replica does not lead until it is set right"
+                "this machine's clock is off those of the other replicas: this hub replica does not lead until it is set right"
             );
         }
         (false, true) => tracing::info!(off_ms, "this machine's clock is right again: this replica may lead"),

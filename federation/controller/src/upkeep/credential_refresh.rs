@@ -8,6 +8,7 @@
 //! ```
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use muster_core::State;
@@ -54,7 +55,7 @@ enum KeepError {
 
 impl CredentialRefresh {
     /// Runs until it is cancelled.
-    pub async fn run(self, cancel: CancellationToken) {
+    pub async fn run(self: Arc<Self>, cancel: CancellationToken) {
         let mut moved = self.hub.moved(&Kind::new(kinds::AUTHORITY));
         let mut ticks = tokio::time::interval(LOOK);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -63,7 +64,7 @@ impl CredentialRefresh {
             tokio::select! {
                 () = cancel.cancelled() => return,
                 Ok(()) = moved.changed() => {}
-                _ = ticks.tick() => self.look().await,
+                _ = ticks.tick() => self.look(),
             }
             adopted = self.adopt(adopted).unwrap_or_else(|error| {
                 tracing::error!(%error, "the hub's authorities are not in use here");
@@ -72,16 +73,24 @@ impl CredentialRefresh {
         }
     }
 
-    async fn look(&self) {
+    fn look(&self) {
         self.vault.follow_file();
         match self.certificates.renew_if_due(now()) {
             Ok(true) => tracing::info!("own certificate renewed"),
             Ok(false) => {}
             Err(error) => tracing::error!(%error, "own certificate not renewed"),
         }
-        if self.hub.leads().is_none() {
-            return;
+    }
+
+    /// The leader's duty: stores the first authorities, reseals objects, and advances rotations.
+    pub async fn lead(self: Arc<Self>) {
+        loop {
+            self.step_as_leader().await;
+            tokio::time::sleep(LOOK).await;
         }
+    }
+
+    async fn step_as_leader(&self) {
         let state = self.hub.stale();
         if state.get(&authority_key()).is_none() {
             self.found(&state).await;

@@ -4,17 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use muster_consensus::Role;
-use muster_core::State;
-use muster_kubeapi::kinds::{
-    Managed, StoredKind, admit, annotation, keep_container_defaults, parse_duration, render,
-};
+use muster_kubeapi::kinds::{Managed, StoredKind, admit, keep_container_defaults, render};
 use muster_kubeapi::managed::Writer;
-use muster_leader::{IdleDecision, IdleRules, IdleTracker};
+use muster_leader::{IdleDecision, IdleTracker};
 use muster_model::{
-    Answer, Command, DurationMs, IdleCommand, IdleRule, IdleStep, JobSpec, Object, Precondition, Put,
-    PutMode, Spec,
+    Answer, Command, IdleCommand, IdleStep, JobSpec, Object, Precondition, Put, PutMode, Spec,
 };
+use muster_views::idle::own_window;
 use serde_json::Value;
 
 use crate::clock::now;
@@ -25,34 +21,17 @@ const STEP: Duration = Duration::from_millis(500);
 /// The field manager of a suspension.
 const MANAGER: &str = "muster-idle";
 
-/// Runs the tracker in each term that this replica leads.
+/// Runs the tracker for one term.
 pub async fn reclaim_idle(hub: Hub) {
-    let mut status = hub.consensus().roles();
-    while status.wait_for(|status| status.replica.role == Role::Leader).await.is_ok() {
-        if let Some(term) = hub.leads() {
-            track(&hub, term).await;
-        }
-    }
-}
-
-/// Returns the rule that limits a job's postponements, and the name of its policy. The name is empty for the job's own rule.
-pub fn rule_of(state: &State, job: &Object) -> Option<(Arc<str>, IdleRule)> {
-    let first = IdleRules::new(state, own_window).of(job).into_iter().next()?;
-    Some((first.policy, first.rule))
-}
-
-/// Returns the window after which a job asks to be suspended.
-pub fn own_window(job: &Object) -> Option<DurationMs> {
-    let window = parse_duration(&annotation(job, IdleRule::ANNOTATION)?).ok()?;
-    (window.0 > 0).then_some(window)
-}
-
-async fn track(hub: &Hub, term: u64) {
+    let hub = &hub;
     let mut tracker = IdleTracker::new(own_window);
-    while hub.leads() == Some(term) {
+    loop {
         let decisions = tracker.step(&hub.stale(), hub.gpu_use(), now());
         join_all(decisions.into_iter().map(|(job, decision)| propose(hub, job, decision))).await;
-        if !tracker.has_more() {
+        if tracker.has_more() {
+            // The end of the term must be noticed between two steps.
+            tokio::task::yield_now().await;
+        } else {
             tokio::time::sleep(STEP).await;
         }
     }

@@ -1,4 +1,6 @@
 //! Background tasks of a replica. Each compares the state with its goal and corrects the difference.
+//!
+//! Most are duties of the leader, which `Hub::spawn_duty` starts and stops.
 
 pub mod access;
 pub mod backups;

@@ -32,22 +32,14 @@ use crate::secrets::Vault;
 
 const TICK: Duration = Duration::from_secs(1);
 
-/// Delivers in each term that this replica leads, to the allowed addresses only.
+/// Keeps one courier for each Notifier during one term. A courier that has failed starts again at the cursor.
 pub async fn notify(hub: Hub, vault: Vault, allowed: Allowed) {
-    loop {
-        tokio::time::sleep(TICK).await;
-        if let Some(term) = hub.leads() {
-            lead(&hub, &vault, &allowed, term).await;
-        }
-    }
-}
-
-/// Keeps one courier for each Notifier until the term ends. A courier that has failed starts again at the cursor.
-async fn lead(hub: &Hub, vault: &Vault, allowed: &Allowed, term: u64) {
+    // A new leader has yet to apply the last cursors of the old one.
+    tokio::time::sleep(TICK).await;
     let (newest, batches) = watch::channel(Arc::new(Batch::empty(hub.stale().revision())));
     let mut couriers = BTreeMap::<Uid, AbortOnDropHandle<()>>::new();
     let paces = Paces::default();
-    while hub.leads() == Some(term) {
+    loop {
         let state = hub.stale();
         let mut before = std::mem::take(&mut couriers);
         for notifier in state.list(&Kind::new(kinds::NOTIFIER), None, None) {

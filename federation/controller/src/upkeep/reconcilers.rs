@@ -7,7 +7,6 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::future::select_all;
 use futures::stream::FuturesUnordered;
-use muster_consensus::Role;
 use muster_core::State;
 use muster_model::{Answer, Event, Revision};
 use muster_proto::log::level_of;
@@ -17,24 +16,16 @@ use crate::clock::now;
 use crate::hub::Hub;
 use crate::random::random_id;
 
-/// The longest wait, so that a step of the clock or a change of leader is noticed.
+/// The longest wait, so that a step of the clock is noticed.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// Runs the reconcilers in each term that this replica leads.
+/// Runs the reconcilers for one term.
 pub async fn reconcile(hub: Hub) {
-    let mut status = hub.consensus().roles();
-    while status.wait_for(|status| status.replica.role == Role::Leader).await.is_ok() {
-        if let Some(term) = hub.leads() {
-            drive(&hub, term).await;
-        }
-    }
-}
-
-async fn drive(hub: &Hub, term: u64) {
+    let hub = &hub;
     let mut driver = Driver::new(hub.stale(), Config { seed: random_id(), level_of });
     let mut requests = FuturesUnordered::new();
     let mut input = Input::Tick;
-    while hub.leads() == Some(term) {
+    loop {
         // Subscribe before reading the state, so that a later change ends the wait.
         let mut subscriptions: Vec<_> =
             watched_kinds(&hub.stale()).iter().map(|kind| hub.moved(kind)).collect();

@@ -95,7 +95,7 @@ pub async fn describe_change(store: &Store) -> Option<String> {
     })
 }
 
-/// Advances each change whenever this replica leads. Runs until it is dropped.
+/// Advances each change during one term.
 pub async fn change_replicas(store: Arc<Store>) {
     let mut sets = store.hub.peers().subscribe();
     let mut last_verification = TimeMs::default();
@@ -107,19 +107,14 @@ pub async fn change_replicas(store: Arc<Store>) {
     }
 }
 
-/// Makes the next step of the change, if this replica leads. `last_verification` is the last time at which a removal
+/// Makes the next step of the change. `last_verification` is the last time at which a removal
 /// waited for the check of the files, which can take much longer than `REMOVAL_PATIENCE`.
 pub async fn advance(store: &Store, last_verification: &mut TimeMs) -> Result<(), HubError> {
     let hub = &store.hub;
-    let Some(term) = hub.leads() else { return Ok(()) };
     let state = hub.linearizable().await?;
     let Some(mut set) = stored_set(hub, &state) else { return Ok(()) };
     let Some(change) = change_of(&set) else { return Ok(()) };
     let step = survey(store).await.next_step(change);
-    // Another leader may have ended the change during the survey.
-    if hub.leads() != Some(term) {
-        return Ok(());
-    }
     match step {
         Ok(Step::AddLearner(id)) => change_membership(hub, MembershipChange::AddLearner, id).await,
         Ok(Step::Promote(id)) => change_membership(hub, MembershipChange::Promote, id).await,

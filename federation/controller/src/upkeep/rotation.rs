@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use muster_api::keys::{Laggard, ReplicaIdentity};
 use muster_api::routes;
+use muster_api::words::LaggardKind;
 use muster_core::State;
 use muster_model::{
     Answer, Command, DurationMs, Kind, MemberName, Principal, PutMode, Rejection, TimeMs, kinds, mutant,
@@ -124,7 +125,7 @@ impl Rotation {
         let state = self.parts.hub.linearizable().await?;
         let set = self.authorities(&state)?;
         let laggards = self.laggards(&state, &set).await?;
-        self.tell(laggards.iter().filter(|laggard| laggard.kind == "member"));
+        self.tell(laggards.iter().filter(|laggard| laggard.kind == LaggardKind::Member));
         let is_due = laggards.is_empty() && now().since(set.since()) >= STEP_MIN;
         let Some(next) = set.advance(now()).filter(|_| is_due) else { return Ok(()) };
         self.replace(&state, &next, hub_principal()).await?;
@@ -155,7 +156,7 @@ impl Rotation {
                 Some(said) if said.authorities == pins && said.issuer == issuer => return None,
                 Some(_) => "has not taken the authorities into use",
             };
-            Some(Laggard { kind: "replica".to_owned(), name: name.clone(), reason: reason.to_owned() })
+            Some(Laggard { kind: LaggardKind::Replica, name: name.clone(), reason: reason.to_owned() })
         });
         let replicas = futures::future::join_all(others).await.into_iter().flatten();
         let issuer_key = authority_key_id(issuing.certificate());
@@ -177,7 +178,7 @@ impl Rotation {
                 }
                 Some(_) => return None,
             };
-            Some(Laggard { kind: "member".to_owned(), name: name.to_owned(), reason: reason.to_owned() })
+            Some(Laggard { kind: LaggardKind::Member, name: name.to_owned(), reason: reason.to_owned() })
         };
         joined.filter_map(|object| laggard(&object.key.name)).collect()
     }

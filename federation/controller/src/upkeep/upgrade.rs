@@ -21,7 +21,6 @@ use muster_kubeapi::kinds::{READING_LEVEL, StoredKind, TYPED_VERSION, reread};
 use muster_model::{Answer, Command, DurationMs, Object, Put, TimeMs, mutant};
 use muster_proto::log::FEATURE_LEVEL;
 use serde::{Deserialize, Serialize};
-use tokio_util::sync::CancellationToken;
 
 use crate::blocking;
 use crate::clock::now;
@@ -41,18 +40,12 @@ const LEVEL_FILE: &str = "feature-level.json";
 const BATCH: usize = 256;
 const CONCURRENT: usize = 16;
 
-/// Upgrades whenever this replica leads, until it is cancelled.
-pub async fn upgrade(hub: Hub, cancel: CancellationToken) {
+/// Upgrades during one term.
+pub async fn upgrade(hub: Hub) {
     let mut rested = REST;
     loop {
-        tokio::select! {
-            () = cancel.cancelled() => return,
-            () = tokio::time::sleep(if awaits_first_level(&hub) { FIRST_LOOK } else { LOOK }) => rested += LOOK,
-        }
-        if hub.leads().is_none() {
-            rested = REST;
-            continue;
-        }
+        tokio::time::sleep(if awaits_first_level(&hub) { FIRST_LOOK } else { LOOK }).await;
+        rested += LOOK;
         let done = async {
             raise(&hub).await?;
             if rested < REST {

@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use muster_model::{
-    AbortFaults, Added, Answer, AuditVerb, Backend, ChaosStop, ClusterStatus, Document, Drain, EventSeverity,
-    Fault, FaultEnd, FaultEndCause, FaultKind, FaultNews, FaultOwner, FaultPhase, FaultSpec, FaultTarget,
-    Key, MemberName, Meta, Object, Principal, Readiness, Rejection, ReportFault, StartFault, Status, TimeMs,
-    Uid, level,
+    AbortFaults, Added, Answer, AuditVerb, Capability, ChaosStop, ClusterStatus, Document, Drain,
+    EventSeverity, Fault, FaultEnd, FaultEndCause, FaultKind, FaultNews, FaultOwner, FaultPhase, FaultSpec,
+    FaultTarget, Key, MemberName, Meta, Object, Principal, Readiness, Rejection, ReportFault, StartFault,
+    Status, TimeMs, Uid, level,
 };
 
 use super::Step;
@@ -79,7 +79,7 @@ impl Step<'_> {
                 let Some(cluster) = cluster else {
                     return Err(invalid("target", format!("there is no member {member}")));
                 };
-                if start.spec.kind.needs_cluster() && cluster.spec.backend != Backend::Kubernetes {
+                if start.spec.kind.needs_cluster() && !cluster.has(Capability::NodeControl) {
                     let kind = start.spec.kind.word();
                     let why = format!("{member} is no Kubernetes cluster, which {kind} is for");
                     return Err(invalid("target", why));

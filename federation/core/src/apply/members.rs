@@ -88,6 +88,7 @@ impl Step<'_> {
             status.notices.clone_from(&change.notices);
             status.data_refusal = DataRefusal(Arc::clone(&change.data_refusal));
             status.file_support.clone_from(&change.file_support);
+            status.capabilities = change.capabilities;
             if status.nodes.shapes != change.shapes {
                 status.nodes = Nodes::new(change.shapes.clone());
                 recount(status, &held);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use muster_model::{
     Assignment, Event, EventSeverity, Job, Key, Kind, Measure, Object, QuotaAmount, QuotaExcess, Rejection,
-    ResourceQuota, Status, kinds, mutant,
+    ResourceQuota, Status, kinds, level, mutant,
 };
 use muster_quota::Pods;
 
@@ -23,11 +23,23 @@ impl Step<'_> {
         if !quotas.has_any(&key.namespace) {
             return Ok(());
         }
-        let excess = quotas.excess(&key.namespace, &Pods::claimed(&job.spec, assignment), Some(job));
+        let pods = Pods::claimed(&job.spec, assignment);
+        let excess = quotas.excess_after(&key.namespace, &pods, Some(job), &self.victims_of(key, assignment));
         if excess.is_some() && !mutant!(resource_quotas_ignored) {
             return Err("a ResourceQuota of the namespace has not so much free any more");
         }
         Ok(())
+    }
+
+    /// Returns the jobs and shares that an assignment preempts. It is granted only when their attempts have ended.
+    fn victims_of(&self, preemptor: &Key, assignment: &Assignment) -> Vec<&Object> {
+        if assignment.charge.is_none() || self.state.feature_level < level::VICTIMS_FREE_QUOTA {
+            return Vec::new();
+        }
+        let live =
+            assignment.after.iter().filter(|(key, epoch)| key != preemptor && self.is_live(key, *epoch));
+        let keys: std::collections::BTreeSet<&Key> = live.map(|(key, _)| key).collect();
+        keys.into_iter().filter_map(|key| self.state.get(key)).map(AsRef::as_ref).collect()
     }
 
     /// Whether a job without an attempt would break a quota wherever it started.

@@ -85,6 +85,7 @@ pub fn capacity(member: &str, nodes: u32) -> Command {
         node_labels: muster_model::NodeLabels::default(),
         trouble: "".into(),
         data_refusal: "".into(),
+        capabilities: muster_model::Added::default(),
         file_support: muster_model::FileSupport::default(),
         notices: muster_model::Notices::default(),
     })

@@ -1,19 +1,20 @@
 //! `admissionregistration.k8s.io/v1 ValidatingAdmissionPolicy` and its binding. They stay at the hub.
 //!
-//! The controller compiles the expressions, so that this package need not wait for a CEL parser to build. Settings that the
-//! hub would not enforce are refused, because an administrator would rely on them.
+//! `muster_admission` compiles the expressions. A part that cannot apply at the hub gets a warning, because an administrator
+//! would rely on it.
 
 use std::collections::BTreeSet;
 
-use muster_model::Selector;
+use muster_model::{Selector, Spec};
 use serde_json::{Map, Value, json};
 
 use super::companions::config_map;
 use super::fields::at::{At, objects_in, set_default};
 use super::stored::column::{AGE, NAME, text};
-use super::stored::kind::StoredKind;
+use super::stored::kind::{Reading, StoredKind};
 use super::stored::opaque::{NAMESPACED, opaque};
 use super::stored::render;
+use super::stored::warning::Warning;
 use super::template::label_selector;
 use super::work::job::word;
 use crate::field::FieldError;
@@ -26,6 +27,7 @@ const RULE_LISTS: [&str; 2] = ["resourceRules", "excludeResourceRules"];
 const EXPRESSIONS_MAX: usize = 64;
 
 pub(super) static POLICY: StoredKind = StoredKind {
+    read: |object| Ok(Reading { spec: Spec::Opaque, warnings: policy_warnings(object) }),
     cells: |object, rows| {
         let body = render::body(object);
         let validations = body["spec"]["validations"].as_array().map_or(0, Vec::len);
@@ -44,6 +46,10 @@ pub(super) static POLICY: StoredKind = StoredKind {
 };
 
 pub(super) static BINDING: StoredKind = StoredKind {
+    read: |object| {
+        let warnings = rule_warnings(&At::root(object, "").down(&["spec", "matchResources"]));
+        Ok(Reading { spec: Spec::Opaque, warnings })
+    },
     cells: |object, rows| {
         let body = render::body(object);
         let spec = At::root(&body["spec"], "");
@@ -127,13 +133,38 @@ fn validate_policy(object: &Value, _old: Option<&Value>) -> Vec<FieldError> {
         let detail = "the hub does not support them; use a validation, and the action Audit in the binding";
         errors.push(FieldError::forbidden(spec.child("auditAnnotations"), detail));
     }
+    errors
+}
+
+fn policy_warnings(object: &Value) -> Vec<Warning> {
+    let spec = At::root(object, "").field("spec");
+    let mut warnings = rule_warnings(&spec.field("matchConstraints"));
     let parameters = spec.field("paramKind");
     if parameters.is_set() && parameter_kind(parameters.value).is_none() {
-        errors.push(
-            parameters.invalid("the hub takes parameters only from the kind ConfigMap of apiVersion v1"),
-        );
+        let text = "is not ConfigMap, the hub's only kind of parameters: a binding with a paramRef finds none, and follows \
+                    its parameterNotFoundAction";
+        warnings.push(Warning::about(parameters.path, text));
     }
-    errors
+    warnings
+}
+
+/// Names the operations and resources that no request to the hub matches.
+fn rule_warnings(resources: &At<'_>) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    for rule in resources.field("resourceRules").items() {
+        for operation in rule.field("operations").items().filter(|operation| operation.text() == "CONNECT") {
+            let text = "has no effect: policies at the hub do not apply to CONNECT; limit exec and attach with roles";
+            warnings.push(Warning::about(operation.path, text));
+        }
+        for resource in rule.field("resources").items() {
+            if resource.text().contains('/') && resource.text() != "*/*" {
+                let text =
+                    "has no effect: policies at the hub do not apply to subresources; limit those with roles";
+                warnings.push(Warning::about(resource.path, text));
+            }
+        }
+    }
+    warnings
 }
 
 fn validate_binding(object: &Value, _old: Option<&Value>) -> Vec<FieldError> {
@@ -180,14 +211,7 @@ fn check_rule(rule: &At<'_>, errors: &mut Vec<FieldError>) {
         require_items(&rule.field(list), errors);
     }
     for operation in rule.field("operations").items() {
-        word(&operation, &["*", "CREATE", "DELETE", "UPDATE"], errors);
-    }
-    for resource in rule.field("resources").items() {
-        if resource.text().contains('/') && resource.text() != "*/*" {
-            errors.push(
-                resource.invalid("policies at the hub do not apply to subresources; limit those with roles"),
-            );
-        }
+        word(&operation, &["*", "CONNECT", "CREATE", "DELETE", "UPDATE"], errors);
     }
     word(&rule.field("scope"), &["*", "Cluster", "Namespaced"], errors);
 }
@@ -224,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_that_the_hub_would_not_enforce_are_refused() {
+    fn settings_that_the_hub_would_not_enforce_are_refused_or_get_a_warning() {
         let rule = json!({"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CONNECT"], "resources": ["pods/exec"]});
         let policy = json!({"spec": {
             "matchConstraints": {"resourceRules": [rule]},
@@ -232,15 +256,14 @@ mod tests {
             "auditAnnotations": [{"key": "a"}],
             "paramKind": {"apiVersion": "v1", "kind": "Secret"},
         }});
-        let expected = [
+        let refused = ["spec.validations", "spec.variables[1].name", "spec.auditAnnotations"];
+        assert_eq!(fields(validate_policy(&policy, None)), refused);
+        let warned = [
             "spec.matchConstraints.resourceRules[0].operations[0]",
             "spec.matchConstraints.resourceRules[0].resources[0]",
-            "spec.validations",
-            "spec.variables[1].name",
-            "spec.auditAnnotations",
             "spec.paramKind",
         ];
-        assert_eq!(fields(validate_policy(&policy, None)), expected);
+        assert_eq!(Vec::from_iter(policy_warnings(&policy).into_iter().filter_map(|it| it.field)), warned);
     }
 
     #[test]

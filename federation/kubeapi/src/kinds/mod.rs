@@ -80,10 +80,11 @@ pub use stored::render;
 pub use stored::reread::reread;
 pub use stored::rows::Rows;
 pub use stored::select::{annotation, labels, selects};
+pub use stored::warning::Warning;
 pub use stored::written_status::written_status;
 pub use strict::strict_errors;
 pub use system::namespace::default_namespace;
-pub use template::{PROCESS_MEMBERS, Reference, SecretUse, references, secret_uses};
+pub use template::{Reference, SecretUse, references, secret_uses};
 pub use work::job::{status as job_state, status_column, unused_column};
 pub use work::{cron_job, leader_worker_set};
 

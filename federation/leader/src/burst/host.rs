@@ -1,7 +1,7 @@
 //! Checks that an existing member can take the Nodes of a pool.
 
 use muster_core::State;
-use muster_model::{Backend, BurstPoolSpec, Cluster, GpuSource, Key, Location, Readiness};
+use muster_model::{BurstPoolSpec, Capability, Cluster, Key, Location, Readiness};
 
 use super::{Verdict, not_wanted};
 
@@ -17,7 +17,7 @@ pub(super) fn host_refusal(spec: &BurstPoolSpec, state: &State) -> Option<Verdic
 
 fn problem(pool: &BurstPoolSpec, host: &Cluster) -> Option<(String, &'static str)> {
     let Cluster { spec, status } = host;
-    if spec.backend != Backend::Kubernetes && status.gpu_source != GpuSource::Kubernetes {
+    if !host.has(Capability::SeveralNodes) {
         return Some(("is no Kubernetes cluster".to_owned(), "use a module that creates members"));
     }
     // Jobs are priced, and kept off spot machines, by their member.

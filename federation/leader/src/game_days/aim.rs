@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use muster_chaos_plan::{Draw, picks_one_node};
 use muster_core::{Exposure, State};
 use muster_model::{
-    Backend, Cluster, FaultKind, FaultSpec, FaultStep, GameDaySpec, JobScope, Key, Object, Readiness, Status,
-    level, mutant,
+    Capability, Cluster, FaultKind, FaultSpec, FaultStep, GameDaySpec, JobScope, Key, Object, Readiness,
+    Status, level, mutant,
 };
 
 /// The interval at which an agent kills pods under `pod-kill`.
@@ -55,7 +55,7 @@ fn check_member<'a>(step: &FaultStep, state: &'a State) -> Result<&'a Cluster, S
     let Some(cluster) = object.and_then(|object| object.cluster()) else {
         return Err(format!("{name} has left the fleet; plan the game day again"));
     };
-    if step.kind.needs_cluster() && cluster.spec.backend != Backend::Kubernetes {
+    if step.kind.needs_cluster() && !cluster.has(Capability::NodeControl) {
         return Err(format!("{name} is no Kubernetes cluster; choose another target"));
     }
     if step.kind.needs_host() && !matches!(cluster.status.ready, Readiness::Ready { .. }) {

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use muster_chaos_plan::{Fleet, FleetMember, PlanError, Retries, over, plan_hash, resolve, stop_of};
 use muster_core::{Exposure, State, unsaved_work};
 use muster_model::{
-    Backend, DocumentHash, DurationMs, FaultPlan, FaultSpec, GameDaySpec, JobLimits, Key, Kind, MemberName,
-    Object, Readiness, StopCause, TimeMs, Uid, Work, kinds,
+    Capability, DocumentHash, DurationMs, FaultPlan, FaultSpec, GameDaySpec, JobLimits, Key, Kind,
+    MemberName, Object, Readiness, StopCause, TimeMs, Uid, Work, kinds,
 };
 use muster_placement::View;
 
@@ -220,7 +220,7 @@ fn fleet(state: &State, facts: &ChaosFacts) -> Fleet {
             labels: cluster.spec.labels.clone(),
             is_ready: matches!(cluster.status.ready, Readiness::Ready { .. }),
             gpus,
-            is_cluster: cluster.spec.backend == Backend::Kubernetes,
+            is_cluster: cluster.has(Capability::NodeControl),
             nodes: cluster.status.node_names(&name),
             node_labels: cluster.status.node_labels.clone(),
         };

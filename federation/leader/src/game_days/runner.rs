@@ -192,7 +192,7 @@ fn keep_quorum(fault: FaultSpec, facts: &ChaosFacts) -> Result<FaultSpec, String
     if left > all / 2 {
         return Ok(fault);
     }
-    Err(format!("{left} of {all} replicas would be left, which is no quorum; see `muster replicas`"))
+    Err(format!("{left} of {all} hub replicas would be left, which is no quorum; see `muster replicas`"))
 }
 
 /// Finds a member whose missing reports could still change the verdict.

@@ -101,6 +101,7 @@ impl Leader {
                     trouble,
                     data_refusal,
                     agent_level: 0,
+                    capabilities: muster_model::Added::default(),
                     file_support: FileSupport::default(),
                     notices: Notices::default(),
                     ..hello.capacity.clone()

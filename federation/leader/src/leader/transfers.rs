@@ -39,8 +39,9 @@ impl Leader {
         self.planner.view.memory()
     }
 
-    /// Lets the planner use the store once all replicas support it.
-    pub(crate) fn open_store(&mut self) {
+    /// Lets the planner use the store and other features once all replicas support them.
+    pub(crate) fn follow_level(&mut self) {
+        self.planner.view.follow_level(self.state.feature_level());
         if self.state.feature_level() >= level::FILES {
             self.planner.view.open_store(&self.config.store_places);
         }

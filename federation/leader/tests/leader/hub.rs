@@ -261,6 +261,7 @@ pub fn capacity(member: &str, incarnation_folder: u128, nodes: u32) -> CapacityC
         node_labels: muster_model::NodeLabels::default(),
         trouble: "".into(),
         data_refusal: "".into(),
+        capabilities: muster_model::Added::default(),
         file_support: muster_model::FileSupport::default(),
         notices: muster_model::Notices::default(),
     }

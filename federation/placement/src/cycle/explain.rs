@@ -22,6 +22,7 @@ use crate::queue::order::{Bucket, Class};
 use crate::queue::position::Position;
 use crate::queue::turns::Scope;
 use crate::reason::deadline::DeadlineOutlook;
+use crate::reason::other_job::{MayName, OtherJob};
 use crate::reason::queue::QueueReport;
 use crate::reason::rejected::Rejected;
 use crate::reason::split::Split;
@@ -75,16 +76,21 @@ pub fn explain_job(view: &View, key: &Key, job: &Job, now: TimeMs) -> PlacementR
     report
 }
 
-/// Returns the summary of [`explain_job`]. For a job that waits for quota, it skips the report on each member.
-pub fn summarize_job(view: &View, key: &Key, job: &Job, now: TimeMs) -> String {
-    let of_whole_report = || explain_job(view, key, job, now).summary();
-    let Some(summary) = wait_for_quota(view, key, job, now) else { return of_whole_report() };
+/// Returns the summary of [`explain_job`] for one reader. For a job that waits for quota, it skips the report on each member.
+pub fn summarize_job(view: &View, key: &Key, job: &Job, may_name: MayName<'_>, now: TimeMs) -> String {
+    let of_whole_report = || {
+        let mut report = explain_job(view, key, job, now);
+        report.hide_jobs(may_name);
+        report.summary()
+    };
+    let Some(summary) = wait_for_quota(view, key, job, may_name, now) else { return of_whole_report() };
     debug_assert_eq!(summary, of_whole_report());
     summary
 }
 
-fn wait_for_quota(view: &View, key: &Key, job: &Job, now: TimeMs) -> Option<String> {
-    let queue = explain_queue(view, key, job, now)?;
+fn wait_for_quota(view: &View, key: &Key, job: &Job, may_name: MayName<'_>, now: TimeMs) -> Option<String> {
+    let mut queue = explain_queue(view, key, job, now)?;
+    queue.hide_jobs(may_name);
     if queue.obstacle.as_ref()?.reason == PendingReason::TopologyPlacementFailed {
         return None;
     }
@@ -254,7 +260,7 @@ impl Cycle<'_> {
             member: member.clone(),
             nodes: reservation.nodes.len(),
             since: reservation.since,
-            waits_for: running.map(|object| object.key.clone()).collect(),
+            waits_for: running.map(|object| OtherJob::Named(object.key.clone())).collect(),
             ends: reservation.ends,
         })
     }
@@ -322,7 +328,7 @@ impl Cycle<'_> {
                         && room(demand, &offer, nodes, &self.typical, &BTreeSet::new()).is_ok() =>
                 {
                     let (job, nodes) = (other.position.job.clone(), other.nodes.len());
-                    Rejected::Reserved { job, nodes, ends: other.ends }
+                    Rejected::Reserved { job: OtherJob::Named(job), nodes, ends: other.ends }
                 }
                 _ => reason,
             }

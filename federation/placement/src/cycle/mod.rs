@@ -15,7 +15,7 @@ mod spread;
 use std::cell::Cell;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use muster_model::{
     Assignment, JobPhase, JobSpec, Key, MemberName, Nodes, Plan, PodClaim, PriceClass, Resources, TimeMs, Uid,
@@ -118,8 +118,6 @@ struct Precedence<'a> {
 struct Priced {
     demand: Demand,
     places: Vec<Candidate>,
-    /// The number of members with a place. The first assignment counts them, because callers may filter the places until then.
-    member_count: OnceLock<usize>,
 }
 
 /// One way to run a job at one member.
@@ -337,7 +335,7 @@ impl<'a> Cycle<'a> {
             }
         }
         places.sort_by(|a, b| (&a.rank, &a.member).cmp(&(&b.rank, &b.member)));
-        Priced { demand, places, member_count: OnceLock::new() }
+        Priced { demand, places }
     }
 
     /// Returns the best place with room. Nodes are examined only for places whose rank can still win. A job that a
@@ -406,14 +404,10 @@ impl<'a> Cycle<'a> {
 }
 
 impl Priced {
-    fn member_count(&self) -> usize {
-        let members = self.places.iter().map(|place| &place.member);
-        *self.member_count.get_or_init(|| BTreeSet::from_iter(members).len())
-    }
-
     fn assignment(&self, index: usize, claims: Vec<PodClaim>) -> Assignment {
         let place = &self.places[index];
         let requests = place.offer.gpus.requests.clone();
+        let members: BTreeSet<&MemberName> = self.places.iter().map(|place| &place.member).collect();
         let is_cheaper = |other: &&Candidate| other.rank < place.rank && other.member != place.member;
         let cheaper: Vec<_> =
             self.places[..index].iter().filter(is_cheaper).map(|other| &other.member).collect();
@@ -429,7 +423,7 @@ impl Priced {
             charge: None,
             because: match self.demand.spread_within() {
                 Some(_) => siblings::BECAUSE.into(),
-                None => because(&place.offer.quote, self.member_count(), &cheaper, self.demand.unfenced),
+                None => because(&place.offer.quote, members.len(), &cheaper, self.demand.unfenced),
             },
             data: place.offer.quote.data.clone(),
         }

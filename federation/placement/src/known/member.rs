@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use muster_model::{
-    AgentLevel, Availability, BurstPoolSpec, Cluster, ClusterStatus, Document, Key, MemberName, Meta, Nodes,
-    Object, Readiness, Status, TimeMs, Uid, Unavailable, level,
+    Added, AgentLevel, Availability, BurstPoolSpec, Cluster, ClusterStatus, Document, Key, MemberName, Meta,
+    Nodes, Object, Readiness, Status, TimeMs, Uid, Unavailable, level,
 };
 
 use crate::reason::rejected::Rejected;
@@ -21,6 +21,7 @@ impl Member {
         let status = ClusterStatus {
             agent_level: host.map_or(current, |host| host.cluster().status.agent_level),
             file_support: host.map(|host| host.cluster().status.file_support.clone()).unwrap_or_default(),
+            capabilities: Added(host.map(|host| host.cluster().capabilities()).unwrap_or_default()),
             joined_at: Some(now),
             ready: Readiness::Ready { since: now },
             nodes: Nodes::new(pool.shapes.clone()),

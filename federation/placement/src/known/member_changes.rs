@@ -44,6 +44,7 @@ pub(crate) fn has_as_before(old: &Member, new: &Member) -> bool {
         && before.status.data_refusal == after.status.data_refusal
         && before.status.agent_level == after.status.agent_level
         && before.status.file_support == after.status.file_support
+        && before.capabilities() == after.capabilities()
         && before.status.open_groups == after.status.open_groups
         && before.status.nodes.shapes == after.status.nodes.shapes
         && before.status.node_labels == after.status.node_labels
@@ -60,6 +61,7 @@ pub(crate) fn changed_as_a_whole(before: &Cluster, after: &Cluster) -> bool {
         || before.status.data_refusal != after.status.data_refusal
         || before.status.agent_level < after.status.agent_level
         || before.status.file_support != after.status.file_support
+        || before.capabilities() != after.capabilities()
         || (before.is_cordoned() && !after.is_cordoned() && !muster_model::mutant!(undrain_is_no_gain))
         || before.status.open_groups != after.status.open_groups
         || before.status.nodes.shapes != after.status.nodes.shapes

@@ -131,7 +131,7 @@ impl Prices {
     /// The price to assume for a model at a place without a price.
     pub fn estimate(&self, model: &GpuModel) -> Estimate {
         match self.models.get(&model_key(model)).filter(|rates| rates.highest.0 > 0) {
-            Some(rates) => Estimate { price: rates.highest, rule: "the model's highest known price" },
+            Some(rates) => Estimate { price: rates.highest, rule: "the GPU type's highest known price" },
             None => Estimate { price: FLAT_RATE, rule: "a flat rate" },
         }
     }

@@ -56,12 +56,26 @@ pub struct View {
     spread: SpreadJobs,
     spot: Spot,
     store: Store,
+    /// Set while some replica would reject a preemptor that needs the ResourceQuota of its victims.
+    victims_keep_quota: bool,
     /// Members that have not reported their attempts since a restore, with the latest creation time of jobs that may
     /// run there.
     awaited: BTreeMap<MemberName, TimeMs>,
 }
 
 impl View {
+    /// Plans only what every replica can apply.
+    pub fn follow_level(&mut self, level: u32) {
+        let victims_keep_quota = level < muster_model::level::VICTIMS_FREE_QUOTA;
+        if std::mem::replace(&mut self.victims_keep_quota, victims_keep_quota) && !victims_keep_quota {
+            self.gained_if(|view| view.quotas.has_queues());
+        }
+    }
+
+    pub(crate) fn victims_free_quota(&self) -> bool {
+        !self.victims_keep_quota
+    }
+
     /// A view of these objects, at this revision.
     pub fn new<'a>(objects: impl Iterator<Item = &'a Arc<Object>>, revision: Revision) -> View {
         View::with_start_patience(objects, revision, START_PATIENCE)

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use muster_model::{
-    Backend, GpuModel, GpuSource, GrantPolicy, JobSpec, NodeFree, NodeShape, Nodes, PartitionPolicy,
-    PriceClass, Readiness, Resources, SpotUse, Taint, TaintEffect, TimeMs, level,
+    Capability, GpuModel, GrantPolicy, JobSpec, NodeFree, NodeShape, Nodes, PartitionPolicy, PriceClass,
+    Readiness, Resources, SpotUse, Taint, TaintEffect, TimeMs, level,
 };
 
 use super::cost::Quote;
@@ -148,7 +148,7 @@ fn ways(demand: &Demand, member: &Member) -> Result<(Vec<GpuUse>, Vec<NodeSubset
     }
     let subsets = subsets(demand, member)?;
     let has = models(&member.cluster().status.nodes, &subsets);
-    let uses = demand.gpu_uses(&has, member.cluster().spec.backend);
+    let uses = demand.gpu_uses(&has, member.cluster().has(Capability::GpuVendors));
     if uses.is_empty() {
         if let Some(taint) = taint_on_gpus(demand, member) {
             return Err(Rejected::NodeTaint(taint));
@@ -238,15 +238,11 @@ fn may_use_namespace(demand: &Demand, member: &Member) -> Result<(), Rejected> {
     Err(Rejected::Namespace { namespace: Arc::clone(&demand.namespace), allowed })
 }
 
-/// The process backend would fail these jobs for good. Its mounts need the same Linux namespaces as its fences.
+/// A member that runs only commands would fail these jobs for good. Its mounts need the same Linux namespaces as its fences.
 fn runs_template(demand: &Demand, member: &Member) -> Result<(), Rejected> {
     let (cluster, constraints) = (member.cluster(), &demand.spec.constraints);
-    // A `Cluster` written by hand may omit its backend.
-    let is_cluster = cluster.status.gpu_source == GpuSource::Kubernetes;
-    if cluster.spec.backend != Backend::Process
-        || is_cluster
-        || muster_model::mutant!(refused_templates_are_placed)
-    {
+    let takes_any_template = cluster.has(Capability::AllPodFields) || !cluster.has(Capability::Programs);
+    if takes_any_template || muster_model::mutant!(refused_templates_are_placed) {
         return Ok(());
     }
     match (&constraints.needs_kubernetes, &constraints.needs_mounts) {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use muster_model::{
-    Cluster, ClusterStatus, NodeAffinity, NodeLabels, NodeShape, Nodes, Requirement, Taint, mutant,
+    Capability, ClusterStatus, NodeAffinity, NodeLabels, NodeShape, Nodes, Requirement, Taint, mutant,
 };
 
 use super::affinity::{NodeSet, allowed, selected};
@@ -103,13 +103,14 @@ fn hostile(demand: &Demand, labels: &NodeLabels, node: u32) -> Option<Taint> {
 
 /// Returns a taint that keeps the job off Nodes with acceptable GPUs, if any.
 pub fn taint_on_gpus(demand: &Demand, member: &Member) -> Option<Taint> {
-    let Cluster { spec, status } = member.cluster();
-    let ClusterStatus { nodes, node_labels, .. } = status;
+    let ClusterStatus { nodes, node_labels, .. } = &member.cluster().status;
     let tainted = node_labels.tainted(|taint| demand.spec.tolerates(taint), nodes.free.len() as u32)?;
     let would_do = |node: &u32| {
         let shape = nodes.free.get(*node as usize).and_then(|node| nodes.shapes.get(usize::from(node.shape)));
         let model = shape.and_then(|shape| shape.gpu_model.clone());
-        model.is_some_and(|model| !demand.gpu_uses(&[model], spec.backend).is_empty())
+        model.is_some_and(|model| {
+            !demand.gpu_uses(&[model], member.cluster().has(Capability::GpuVendors)).is_empty()
+        })
     };
     hostile(demand, node_labels, tainted.into_iter().find(would_do)?)
 }

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use muster_model::{Amount, Assignment, Key, MemberName, Pending, PendingReason};
 use muster_quota::{Flavors, Obstacle, Quotas};
 
+use crate::reason::other_job::{MayName, OtherJob};
+
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QueueReport {
     pub local_queue: Arc<str>,
@@ -21,8 +23,8 @@ pub struct QueueReport {
     pub shortages: Vec<Shortage>,
     pub holders: Vec<Holder>,
     /// The head of a strict queue that comes first.
-    pub behind: Option<Key>,
-    pub victims: Vec<Key>,
+    pub behind: Option<OtherJob>,
+    pub victims: Vec<OtherJob>,
     /// The member of its first pods.
     pub member: Option<MemberName>,
     /// The places of the pods that are admitted.
@@ -44,7 +46,7 @@ pub struct Shortage {
 /// A job that holds a missing resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Holder {
-    pub job: Key,
+    pub job: OtherJob,
     pub queue: Arc<str>,
     pub resource: Arc<str>,
     pub units: i128,
@@ -83,6 +85,14 @@ impl QueueReport {
         }
     }
 
+    /// Forgets the names that the reader may not learn.
+    pub fn hide_jobs(&mut self, may_name: MayName<'_>) {
+        let holders = self.holders.iter_mut().map(|holder| &mut holder.job);
+        for job in holders.chain(&mut self.victims).chain(&mut self.behind) {
+            job.hide_unless(may_name);
+        }
+    }
+
     /// Returns the distinct flavors, separated by commas.
     pub fn flavor_names(&self) -> String {
         let names: BTreeSet<&str> = self.flavors.iter().map(|(_, name)| &**name).collect();
@@ -91,10 +101,11 @@ impl QueueReport {
 
     /// Returns the reason in one sentence. With `only`, jobs of other namespaces are not named.
     pub fn summary(&self, only: Option<&str>) -> Option<String> {
-        let name = |job: &Key| {
-            only.is_none_or(|only| *job.namespace == *only).then(|| format!("{}/{}", job.namespace, job.name))
+        let name = |job: &OtherJob| {
+            let is_named = job.key().is_none_or(|job| only.is_none_or(|only| *job.namespace == *only));
+            is_named.then(|| job.to_string())
         };
-        let any = |job: &Key| name(job).unwrap_or_else(|| "another team's job".to_owned());
+        let any = |job: &OtherJob| name(job).unwrap_or_else(|| OtherJob::OfAnotherTeam.to_string());
         let holders = self
             .holders
             .iter()
@@ -122,8 +133,8 @@ impl QueueReport {
     pub fn place(&mut self, assignments: &[Assignment]) {
         let Some(first) = assignments.first() else { return };
         self.flavors = first.charge.as_ref().map(|charge| charge.flavors()).unwrap_or_default();
-        self.victims =
-            Vec::from_iter(first.after.iter().map(|(job, _)| job.whole()).collect::<BTreeSet<_>>());
+        let victims: BTreeSet<Key> = first.after.iter().map(|(job, _)| job.whole()).collect();
+        self.victims = victims.into_iter().map(OtherJob::Named).collect();
         self.member = Some(first.member.clone());
         self.assignments = assignments.to_vec();
     }
@@ -139,7 +150,7 @@ impl QueueReport {
     }
 
     pub(crate) fn waits_behind(&mut self, head: &Key, queue: &str) -> Obstacle {
-        self.behind = Some(head.clone());
+        self.behind = Some(OtherJob::Named(head.clone()));
         Obstacle {
             reason: PendingReason::PendingEvaluation,
             message: format!("waits behind the first job of the StrictFIFO ClusterQueue {queue}"),

@@ -6,7 +6,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use muster_model::{
-    Budget, DurationMs, GpuModel, Key, Location, MemberName, MicroUsd, PriceClass, QuotaExcess, Requirement,
+    Budget, DurationMs, GpuModel, Location, MemberName, MicroUsd, PriceClass, QuotaExcess, Requirement,
     Resources, Taint, TimeMs,
 };
 
@@ -14,6 +14,7 @@ use super::basis::class_text;
 use super::claim::ClaimProblem;
 use super::data::DataProblem;
 use super::text::{Human, Milli, count};
+use crate::reason::other_job::OtherJob;
 
 /// The reason why one member, or every member, cannot run a job. `Display` gives the text.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -219,7 +220,7 @@ pub enum Rejected {
     /// The job would fit, but the room is reserved for a job that has waited longer.
     Reserved {
         /// The job that holds the reservation.
-        job: Key,
+        job: OtherJob,
         /// The number of reserved Nodes.
         nodes: usize,
         /// The latest time at which that job can start there, if known.
@@ -356,7 +357,7 @@ impl fmt::Display for Rejected {
                 write!(f, "no spot price for {model} in {place}")
             }
             Rejected::NoPrice { model, place, .. } => write!(f, "no price for {model} in {place}"),
-            Rejected::NoReplica(dataset) => write!(f, "dataset {dataset} has no replica to copy from"),
+            Rejected::NoReplica(dataset) => write!(f, "dataset {dataset} has no copy to fetch"),
             Rejected::NoRoute { dataset, from, to } => {
                 write!(f, "no egress price for dataset {dataset} from {from} to {to}")
             }
@@ -401,8 +402,11 @@ impl fmt::Display for Rejected {
                 write!(f, "{pods} at a time, and the kubelets of its Nodes take {room} more now")
             }
             Rejected::Reserved { job, nodes, .. } => {
-                let (nodes, name) = (count(*nodes as u64, "Node"), &job.name);
-                write!(f, "{nodes} with room reserved for {}/{name}, which has waited longer", job.namespace)
+                write!(
+                    f,
+                    "{} with room reserved for {job}, which has waited longer",
+                    count(*nodes as u64, "Node")
+                )
             }
         }
     }

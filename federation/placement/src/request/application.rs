@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use muster_model::{
-    Backend, DurationMs, GpuChoices, Job, JobSpec, MicroUsd, NodeAffinity, Object, Preemption,
-    PreemptionPolicy, Requirement, Resources, Selector, TimeMs, Uid,
+    DurationMs, GpuChoices, Job, JobSpec, MicroUsd, NodeAffinity, Object, Preemption, PreemptionPolicy,
+    Requirement, Resources, Selector, TimeMs, Uid,
 };
 use muster_quota::{Applicant, Choice, Flavors, Memo, Mode, Needs, Obstacle, Queue, Usage};
 
@@ -131,8 +131,7 @@ impl<'a> Application<'a> {
         let options =
             self.view.options(namespace, self.spec).filter(|options| options.gpus != GpuChoices::Any);
         let demand = options.and_then(|_| Demand::new(self.view, namespace, self.spec).ok());
-        let uses =
-            demand.into_iter().flat_map(|demand| demand.gpu_uses(&demand.models(), Backend::Kubernetes));
+        let uses = demand.into_iter().flat_map(|demand| demand.gpu_uses(&demand.models(), true));
         uses.map(|gpus| gpus.requests)
             .min()
             .unwrap_or_else(|| self.spec.pod_sets.iter().map(|set| set.request).collect())

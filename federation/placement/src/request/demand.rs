@@ -4,9 +4,8 @@ use std::sync::Arc;
 
 use muster_model::node_keys::GPU_PRODUCT;
 use muster_model::{
-    Backend, Cluster, DurationMs, GpuChoice, GpuChoices, GpuModel, GrantPolicy, JobSpec, Key, MemberName,
-    MicroUsd, PartitionPolicy, PlacementChoice, PlacementSpec, PriceClass, Requirement, Resources, TimeMs,
-    kinds,
+    Cluster, DurationMs, GpuChoice, GpuChoices, GpuModel, GrantPolicy, JobSpec, Key, MemberName, MicroUsd,
+    PartitionPolicy, PlacementChoice, PlacementSpec, PriceClass, Requirement, Resources, TimeMs, kinds,
 };
 
 use super::datasets::NeededData;
@@ -149,11 +148,12 @@ impl Demand {
     }
 
     /// Returns the GPU options among a member's models, best choice first. Empty if no model is acceptable.
-    pub fn gpu_uses(&self, models: &[GpuModel], backend: Backend) -> Vec<GpuUse> {
+    pub fn gpu_uses(&self, models: &[GpuModel], knows_vendors: bool) -> Vec<GpuUse> {
         let asked = self.spec.pod_sets.iter().any(|set| set.request.gpu_milli > 0);
         match &self.options.gpus {
             GpuChoices::Any if asked => {
-                let any = models.iter().filter(|model| self.selects(model, backend) && self.may_have(model));
+                let any =
+                    models.iter().filter(|model| self.selects(model, knows_vendors) && self.may_have(model));
                 any.map(|model| self.gpu_use(0, &GpuChoice { model: model.clone(), count: None })).collect()
             }
             GpuChoices::AnyOf(choices) | GpuChoices::Ordered(choices)
@@ -161,7 +161,7 @@ impl Demand {
             {
                 let ordered = matches!(self.options.gpus, GpuChoices::Ordered(_));
                 let there = |choice: &GpuChoice| {
-                    models.contains(&choice.model) && self.selects(&choice.model, backend)
+                    models.contains(&choice.model) && self.selects(&choice.model, knows_vendors)
                 };
                 let ranked = choices.iter().enumerate().filter(|(_, choice)| there(choice));
                 ranked.map(|(i, choice)| self.gpu_use(if ordered { i as u16 } else { 0 }, choice)).collect()
@@ -199,14 +199,13 @@ impl Demand {
         sets.all(|(number, set)| set.request.gpu_milli <= self.spec.claimed_gpu_milli(number))
     }
 
-    /// Whether the job accepts this model. Members without Kubernetes report GPU products, not vendors, so any product
-    /// matches a vendor request there.
-    fn selects(&self, model: &GpuModel, backend: Backend) -> bool {
-        let is_told = backend == Backend::Kubernetes;
+    /// Whether the job accepts this model. At a member that reports only GPU products, any product matches a request
+    /// for a vendor.
+    fn selects(&self, model: &GpuModel, knows_vendors: bool) -> bool {
         self.spec
             .gpu_model
             .as_ref()
-            .is_none_or(|wanted| wanted == model || (wanted.is_of_vendor() && !is_told))
+            .is_none_or(|wanted| wanted == model || (wanted.is_of_vendor() && !knows_vendors))
     }
 
     /// A choice's count goes to the pod sets that ask for GPUs; where none does, to all. Claims keep their own count.

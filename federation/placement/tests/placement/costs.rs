@@ -157,9 +157,9 @@ fn places_without_a_price_get_a_marked_estimate() {
         &expect![[r#"
             Now default/j: can start now on lab for $16.40
               lab $16.40 on A100
-                compute $16.40: ESTIMATE 4 x $4.10/h x 1h, the model's highest known price: no price for A100 in onprem/lab
+                compute $16.40: ESTIMATE 4 x $4.10/h x 1h, the GPU type's highest known price: no price for A100 in onprem/lab
               aws $16.40 on A100
-                compute $16.40: ESTIMATE 4 x $4.10/h x 1h, the model's highest known price: no spot price for A100 in aws/us-east-1
+                compute $16.40: ESTIMATE 4 x $4.10/h x 1h, the GPU type's highest known price: no spot price for A100 in aws/us-east-1
               azure $20.00 on H100
                 compute $20.00: ESTIMATE 4 x $5.00/h x 1h, a flat rate: no price for H100 in azure/westeurope
         "#]],

@@ -377,9 +377,9 @@ fn data_without_a_way_to_get_it() {
          member a onPrem onprem/berlin 1*8xA100
          job j 1x1 data=nowhere",
         &expect![[r#"
-            Never default/j: no cluster can ever take it as it is; a: dataset nowhere has no replica to copy from
+            Never default/j: no cluster can ever take it as it is; a: dataset nowhere has no copy to fetch
               a
-                no: dataset nowhere has no replica to copy from
+                no: dataset nowhere has no copy to fetch
                 fix: name a replica in spec.replicas of Dataset "nowhere"
             smallest fix: a: name a replica in spec.replicas of Dataset "nowhere"
         "#]],

@@ -203,6 +203,7 @@ fn cluster(words: &[&str]) -> Status {
         can_fence: !words.contains(&"nofence"),
         agent_level: AgentLevel(if words.contains(&"oldagent") { 0 } else { level::FEATURE_LEVEL }),
         data_refusal: DataRefusal(if words.contains(&"nodata") { "no volume".into() } else { "".into() }),
+        capabilities: muster_model::Added::default(),
         file_support: muster_model::FileSupport {
             refusal: if words.contains(&"nofiles") { "simulated".into() } else { "".into() },
             disk: option(words, "disk=").unwrap_or_default().into(),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use expect_test::expect;
 use muster_model::*;
+use muster_placement::OtherJob;
 use muster_placement::{RESERVE_AFTER, explain, plan};
 use proptest::prelude::*;
 use proptest::test_runner::{TestCaseResult, TestError, TestRunner};
@@ -57,6 +58,28 @@ fn a_gang_and_two_behind_it() -> World {
         come_to_rest(&mut world, LATER);
     }
     world
+}
+
+#[test]
+fn a_reader_learns_only_the_names_that_it_may() {
+    let world = a_gang_and_two_behind_it();
+    for (job, other) in [("gang", "default/a"), ("small", "default/gang")] {
+        let mut report = world.explain(job);
+        report.hide_jobs(&|_| true);
+        assert!(report.to_string().contains(other), "{report}");
+        report.hide_jobs(&|_| false);
+        assert!(
+            report.summary().contains("another team's job") && !report.to_string().contains(other),
+            "{report}"
+        );
+    }
+}
+
+#[cfg(debug_assertions)]
+#[test]
+fn a_mutant_that_names_other_teams_jobs_is_caught() {
+    let caught_by: (&str, fn()) = ("reports_name_other_teams", a_reader_learns_only_the_names_that_it_may);
+    muster_model::mutants::assert_each_is_caught(&[caught_by]);
 }
 
 #[test]
@@ -155,7 +178,11 @@ fn a_new_leader_reserves_the_same_nodes() {
     }
     come_to_rest(&mut world, LATER);
     let before = reserved(&world);
-    assert_eq!(before, ["b", "c"].map(|name| Key::job("default", name)), "those with least on them");
+    assert_eq!(
+        before,
+        ["b", "c"].map(|name| OtherJob::Named(Key::job("default", name))),
+        "those with least on them"
+    );
     world.view = muster_placement::View::new(world.objects.values(), Revision(world.revision));
     come_to_rest(&mut world, TimeMs(LATER.0 + 1_000));
     assert_eq!(reserved(&world), before);
@@ -190,14 +217,14 @@ fn other_nodes_are_reserved_if_nobody_knows_when_these_come_free() {
         report.reserved.expect("it waits long").waits_for
     };
     come_to_rest(&mut world, LATER);
-    assert_eq!(reserved(&world), [Key::job("default", "a")], "the Node with least on it");
+    assert_eq!(reserved(&world), [OtherJob::Named(Key::job("default", "a"))], "the Node with least on it");
     end(&mut world, "b");
     come_to_rest(&mut world, LATER);
     assert!(runs(&world, "behind"), "on the other Node");
     end(&mut world, "behind");
     world.line("job late 1x2");
     come_to_rest(&mut world, TimeMs(LATER.0 + 60_000));
-    assert_eq!(reserved(&world), [Key::job("default", "c")]);
+    assert_eq!(reserved(&world), [OtherJob::Named(Key::job("default", "c"))]);
     assert!(runs(&world, "late"), "on the Node that was reserved before");
 }
 
@@ -321,7 +348,10 @@ fn jobs_without_gpus_use_the_cpu_that_a_reservation_leaves() {
         "16 of 96 cores are spare"
     );
     let reserved = world.explain("big").reserved.expect("a reservation");
-    assert_eq!((reserved.waits_for, reserved.ends.is_some()), (vec![Key::job("default", "busy")], true));
+    assert_eq!(
+        (reserved.waits_for, reserved.ends.is_some()),
+        (vec![OtherJob::Named(Key::job("default", "busy"))], true)
+    );
     for (ends, starts) in [("a", "b"), ("busy", "big")] {
         end(&mut world, ends);
         come_to_rest(&mut world, LATER);

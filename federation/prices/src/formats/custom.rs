@@ -42,7 +42,7 @@ fn offer(
     model: Column,
 ) -> Result<Outcome, Refused> {
     let Some(place) = machines::place(collector, row, provider)? else { return Ok(Outcome::PassedOver) };
-    let name = row.text(model)?.ok_or_else(|| row.lacks(model, "write a model such as NVIDIA-L4"))?;
+    let name = row.text(model)?.ok_or_else(|| row.lacks(model, "write a GPU type such as NVIDIA-L4"))?;
     let quote = quote(collector, row);
     collector.providers.insert("own".to_owned());
     // Node labels have dashes where nvidia-smi prints blanks.

@@ -98,7 +98,7 @@ impl Planner<'_> {
         match &revision.stored {
             None => self.create(kinds::REPLICA_SET, wanted),
             Some(_) if wanted == revision.manifest => {}
-            Some(set) => self.put(writes::replace(set, wanted)),
+            Some(set) => self.put(writes::replace(set, wanted, self.state)),
         }
         let before = &revision.manifest["spec"]["replicas"];
         if *before != revision.size {
@@ -165,7 +165,8 @@ impl Planner<'_> {
         }
         // The stored spec also holds what was resolved at the creation.
         self.put(
-            writes::replace(pod, changed).map(|put| Put { spec: Spec::Job(Arc::clone(&job.spec)), ..put }),
+            writes::replace(pod, changed, self.state)
+                .map(|put| Put { spec: Spec::Job(Arc::clone(&job.spec)), ..put }),
         );
     }
 
@@ -179,7 +180,7 @@ impl Planner<'_> {
             changed["metadata"]["annotations"][NUMBER] = json!(newest.number.to_string());
         }
         if changed != *self.manifest {
-            self.put(writes::replace(self.owner, changed));
+            self.put(writes::replace(self.owner, changed, self.state));
         }
     }
 

@@ -48,7 +48,7 @@ fn command_of(step: GroupStep, set: &Object, state: &State, uids: &mut Uids) -> 
         GroupStep::Create(group) => {
             writes::create(writes::key_of(kinds::JOB_SET, &group), group, state, uids)?
         }
-        GroupStep::Tell(changed) => writes::replace(set, changed)?,
+        GroupStep::Tell(changed) => writes::replace(set, changed, state)?,
     };
     downgrade(&mut put, state.feature_level());
     Ok(Command::Put(Box::new(put)))

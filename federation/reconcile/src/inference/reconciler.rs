@@ -60,7 +60,7 @@ fn plan(owner: &Object, state: &State, uids: &mut Uids, now: TimeMs) -> Plan {
     plan.refusals.extend(rollout.err());
     if status != manifest["status"] {
         manifest["status"] = status;
-        match writes::replace(owner, manifest) {
+        match writes::replace(owner, manifest, state) {
             Ok(put) => plan.writes.push(write_of(put)),
             Err(reason) => plan.refusals.push(reason),
         }
@@ -146,7 +146,7 @@ impl Planner<'_> {
         };
         let mut child = render::value(writes::stored_kind(&key), old);
         edit(&mut child);
-        let put = writes::replace(old, child)?;
+        let put = writes::replace(old, child, self.state)?;
         if !same_content(&put.document, &old.document) {
             self.writes.push(write_of(put));
         }

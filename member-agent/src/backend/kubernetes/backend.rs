@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use kube::api::Api;
+use muster_model::{Capabilities, Capability};
 use muster_model::{Location, PriceClass};
 use serde_json::Value;
 use tokio::sync::watch;
@@ -31,8 +32,8 @@ use super::view::View;
 use super::watch::{Nodes, Pods, follow};
 use super::{contact, datasets, renewal};
 use crate::backend::{
-    Backend, BackendError, Capabilities, Documents, Exec, ExecOptions, FenceGrant, LogOptions, LogStream,
-    NodeList, NodeQuery, ObservedPod, PodId, PodSpec, Started, Stop,
+    Backend, BackendError, Documents, Exec, ExecOptions, FenceGrant, LogOptions, LogStream, NodeList,
+    NodeQuery, ObservedPod, PodId, PodSpec, Started, Stop,
 };
 
 /// Member settings that apply to Pods in addition to their templates.
@@ -208,8 +209,13 @@ impl KubernetesBackend {
 
 impl Backend for KubernetesBackend {
     fn capabilities(&self) -> Capabilities {
-        let fence = self.inner.fencing.borrow().refusal().is_none();
-        Capabilities { fence, simulated: false }
+        muster_model::Backend::Kubernetes
+            .capabilities()
+            .with(Capability::Files, self.files_refusal().is_none())
+    }
+
+    fn can_fence(&self) -> bool {
+        self.inner.fencing.borrow().refusal().is_none()
     }
 
     fn start(&self, pod: PodSpec) -> BoxFuture<'_, Result<Started, BackendError>> {

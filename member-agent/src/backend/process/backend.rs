@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use muster_model::{Capabilities, Capability};
 use tokio::io::AsyncWriteExt;
 use tracing::warn;
 
@@ -30,8 +31,8 @@ use crate::backend::folder::{PodFolders, system};
 use crate::backend::log_stream::{Following, stream_log};
 use crate::backend::open_pods::OpenPods;
 use crate::backend::{
-    Backend, BackendError, Capabilities, Exec, ExecOptions, LogOptions, LogStream, ObservedPod, PodId,
-    PodSpec, PodState, Started, Stop,
+    Backend, BackendError, Exec, ExecOptions, LogOptions, LogStream, ObservedPod, PodId, PodSpec, PodState,
+    Started, Stop,
 };
 use crate::shim::client::{self, ClientError};
 use crate::shim::clock::{Clock, SystemClock};
@@ -409,7 +410,13 @@ impl ProcessBackend {
 
 impl Backend for ProcessBackend {
     fn capabilities(&self) -> Capabilities {
-        Capabilities { fence: self.isolation.can_fence(), simulated: false }
+        muster_model::Backend::Process
+            .capabilities()
+            .with(Capability::Isolation, self.config.uid_range.is_some())
+    }
+
+    fn can_fence(&self) -> bool {
+        self.isolation.can_fence()
     }
 
     fn start(&self, pod: PodSpec) -> BoxFuture<'_, Result<Started, BackendError>> {

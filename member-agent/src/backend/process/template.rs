@@ -303,7 +303,7 @@ fn container_warnings(container: &Fields<'_>, is_replica: bool) -> Result<Vec<St
         ignored.retain(|field| !field.ends_with("Probe"));
         let mut words = container.texts("command")?.into_iter().chain(container.texts("args")?);
         if container.is_filled("ports") && !words.any(|word| word.contains("PORT")) {
-            warnings.push("replicas share this machine's ports, so the server must listen on $PORT instead of its containerPort".to_owned());
+            warnings.push("serving replicas share this machine's ports, so the server must listen on $PORT instead of its containerPort".to_owned());
         }
     }
     warnings.extend(not_honoured(container, &ignored));

@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
 use jiff::Timestamp;
+use muster_model::Capabilities;
 use serde::de::IgnoredAny;
 
 use super::play::{Demand, Play, Script};
@@ -17,8 +18,8 @@ use crate::backend::folder::{Hidden, PodFolders, system};
 use crate::backend::log_stream::{Following, stream_log};
 use crate::backend::open_pods::OpenPods;
 use crate::backend::{
-    Backend, BackendError, Capabilities, Exec, ExecOptions, ExitReason, ExitRecord, FenceGrant, LogOptions,
-    LogStream, ObservedPod, PodId, PodSpec, PodState, Started, Stop, StopReason,
+    Backend, BackendError, Exec, ExecOptions, ExitReason, ExitRecord, FenceGrant, LogOptions, LogStream,
+    ObservedPod, PodId, PodSpec, PodState, Started, Stop, StopReason,
 };
 use crate::shim::clock::Clock;
 use crate::shim::deadline::{Deadline, Due};
@@ -238,7 +239,11 @@ fn write_log(dir: &Path, output: &str, real_ms: u64) -> std::io::Result<()> {
 
 impl Backend for SimulatedBackend {
     fn capabilities(&self) -> Capabilities {
-        Capabilities { fence: true, simulated: true }
+        Capabilities::default()
+    }
+
+    fn can_fence(&self) -> bool {
+        true
     }
 
     fn start(&self, pod: PodSpec) -> BoxFuture<'_, Result<Started, BackendError>> {

@@ -3,6 +3,7 @@
 //! Give neighbouring fields different values, so that a swap shows. `UPDATE_EXPECT=1` fills in the bytes of a new sample;
 //! those of the other samples must stay the same.
 
+mod capabilities;
 mod faults;
 mod game_days;
 mod gpu_use;
@@ -14,14 +15,13 @@ mod transfers;
 use std::sync::Arc;
 
 use expect_test::{Expect, expect};
+pub use lines::ADDED;
 use muster_model::*;
 use muster_proto::log::{decode_entry, decode_object, encode_entry, encode_object, level_of};
 
 use super::golden::hex_of;
 use super::samples::{at, meta, put, uid};
 use super::{burst_samples, samples};
-
-pub use lines::ADDED;
 
 /// Checks the level and the bytes of the entry that creates an object with this spec.
 #[track_caller]

@@ -38,6 +38,7 @@ pub fn cluster() -> Cluster {
             drain_deadlines: DrainDeadlines::default(),
             trouble: Trouble::default(),
             data_refusal: DataRefusal::default(),
+            capabilities: muster_model::Added::default(),
             file_support: muster_model::FileSupport::default(),
             notices: Notices::default(),
             game_day: Added::default(),

@@ -67,6 +67,7 @@ fn adopt() -> Adopt {
         node_labels: NodeLabels::default(),
         trouble: "".into(),
         data_refusal: "".into(),
+        capabilities: muster_model::Added::default(),
         file_support: muster_model::FileSupport::default(),
         notices: muster_model::Notices::default(),
     };
@@ -213,6 +214,7 @@ fn commands() -> Vec<Command> {
             node_labels: NodeLabels::default(),
             trouble: "".into(),
             data_refusal: "".into(),
+            capabilities: muster_model::Added::default(),
             file_support: muster_model::FileSupport::default(),
             notices: muster_model::Notices::default(),
         }),

@@ -76,7 +76,7 @@ fn agents(layout: &Layout) -> impl Iterator<Item = Plan> + '_ {
         plan.members.insert(member.name.clone(), "MUSTER_JOIN_TOKEN".to_owned());
         // The allocator takes 2 MiB pages before `main` begins. Only agents of clusters get this variable; the pods of
         // other agents would inherit it.
-        if member.backend == "kubernetes" {
+        if member.is_cluster() {
             plan.environment.push(("MIMALLOC_ALLOW_THP".to_owned(), "0".to_owned()));
         }
         plan

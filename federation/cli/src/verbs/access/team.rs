@@ -4,6 +4,7 @@ use clap::{Args, Subcommand};
 use http::{Method, StatusCode};
 use muster_controller::access::Identity;
 use muster_member_agent::UidRange;
+use muster_model::{Backend, Capabilities, Capability};
 use serde_json::{Value, json};
 
 use crate::client::Api;
@@ -122,10 +123,7 @@ async fn add(args: AddArgs) -> anyhow::Result<()> {
 async fn warn_about_shared_users(api: &Api) {
     let listed = api.request(Method::GET, "/apis/muster.sh/v1alpha1/clusters", None).await;
     let Ok(list) = listed.and_then(|reply| reply.json()) else { return };
-    let is_shared = |member: &&Value| {
-        member["spec"]["backend"] == "process" && member["metadata"]["labels"][UidRange::LABEL].is_null()
-    };
-    let shared = list["items"].as_array().into_iter().flatten().filter(is_shared);
+    let shared = list["items"].as_array().into_iter().flatten().filter(|member| has_one_user(member));
     let names: Vec<&str> = shared.filter_map(|member| member["metadata"]["name"].as_str()).collect();
     if !names.is_empty() {
         screen::warn(&format!(
@@ -134,6 +132,24 @@ async fn warn_about_shared_users(api: &Api) {
             names.join(", ")
         ));
     }
+}
+
+/// Whether a member runs the programs of all teams as the same user.
+fn has_one_user(member: &Value) -> bool {
+    let capabilities = match member["status"]["capabilities"].as_array() {
+        Some(words) => {
+            let known: Vec<Capability> =
+                words.iter().filter_map(|word| Capability::of_word(word.as_str()?)).collect();
+            Capabilities::of(&known)
+        }
+        // Older agents show their range of users only in a label.
+        None if !member["metadata"]["labels"][UidRange::LABEL].is_null() => return false,
+        None => {
+            let backend = member["spec"]["backend"].as_str().and_then(Backend::of_word);
+            backend.map(Backend::capabilities).unwrap_or_default()
+        }
+    };
+    capabilities.has(Capability::Programs) && !capabilities.has(Capability::Isolation)
 }
 
 async fn remove(args: MembersArgs) -> anyhow::Result<()> {

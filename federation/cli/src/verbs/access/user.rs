@@ -132,8 +132,8 @@ fn table(answer: &CredentialList) -> String {
         vec![
             harmless(&credential.user),
             harmless(&credential.groups.join(",")),
-            harmless(&credential.r#type),
-            harmless(&credential.status),
+            harmless(credential.r#type.as_str()),
+            harmless(credential.status.as_str()),
             harmless(credential.expires_at.as_deref().unwrap_or("never")),
             harmless(&credential.id),
         ]

@@ -59,7 +59,7 @@ impl SearchArgs {
         }
         if has_gaps {
             screen::warn(
-                "the result may be incomplete, because the replica lacks some records; see `muster audit verify`",
+                "the result may be incomplete, because the hub replica lacks some records; see `muster audit verify`",
             );
         }
         Ok(())

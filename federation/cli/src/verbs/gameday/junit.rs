@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use muster_api::game_day_report::{GameDayReport, ReportedJob, ReportedProbe, ReportedStep};
+use muster_api::words::{Fate, GameDayVerdict};
 
 use super::text::{attempt_name, headline, report_text};
 use crate::verbs::screen::harmless_lines;
@@ -50,9 +51,9 @@ pub fn render(name: &str, report: &GameDayReport) -> String {
 }
 
 fn verdict(name: &str, report: &GameDayReport) -> Case {
-    let problem = match report.verdict.as_deref() {
-        Some("Passed") => None,
-        Some("Failed") => Some("failure"),
+    let problem = match report.verdict {
+        Some(GameDayVerdict::Passed) => None,
+        Some(GameDayVerdict::Failed) => Some("failure"),
         _ => Some("error"),
     };
     Case { class: "run", name: "verdict".to_owned(), time_ms: 0, problem, message: headline(name, report) }
@@ -83,9 +84,9 @@ fn probe(probe: &ReportedProbe) -> Case {
 }
 
 fn job(job: &ReportedJob) -> Case {
-    let problem = match job.outcome.as_str() {
-        "Unharmed" | "Recovered" => None,
-        "Failed" | "RanTwice" | "Stopped" => Some("failure"),
+    let problem = match job.outcome {
+        Fate::Unharmed | Fate::Recovered => None,
+        Fate::Failed | Fate::RanTwice | Fate::Stopped => Some("failure"),
         _ => Some("skipped"),
     };
     let mut message =

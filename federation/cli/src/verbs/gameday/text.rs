@@ -5,6 +5,7 @@ use std::fmt::Write;
 use muster_api::chaos::{GameDayPlan, GameDayStep, PredictedJob, Prediction};
 use muster_api::common::ObjectRef;
 use muster_api::game_day_report::{GameDayReport, ReportTotals, ReportedJob, ReportedProbe, ReportedStep};
+use muster_api::words::{GameDayVerdict, PredictedOutcome};
 
 use crate::verbs::grid::grid;
 use crate::verbs::money::dollars;
@@ -93,7 +94,7 @@ pub fn report_text(name: &str, report: &GameDayReport) -> String {
 
 /// Returns one line with a run's verdict or progress.
 pub fn headline(name: &str, report: &GameDayReport) -> String {
-    let verdict = report.verdict.as_deref().unwrap_or("under way");
+    let verdict = report.verdict.as_ref().map_or("under way", GameDayVerdict::as_str);
     let detail = report.reason.as_ref().or(report.progress.as_ref()).map(|text| format!(": {text}"));
     harmless(&format!("gameday/{name} run {}: {verdict}{}", report.number, detail.unwrap_or_default()))
 }
@@ -106,10 +107,10 @@ pub fn attempt_name(job: &ReportedJob) -> String {
 
 fn prediction_text(prediction: &Prediction) -> String {
     let row = |job: &PredictedJob| {
-        let outcome = match (job.outcome.as_str(), &job.reason) {
+        let outcome = match (&job.outcome, &job.reason) {
             (_, Some(reason)) => format!("fails for good: {reason}"),
-            ("RunsOn", None) => "runs on".to_owned(),
-            (other, None) => other.to_lowercase(),
+            (PredictedOutcome::RunsOn, None) => "runs on".to_owned(),
+            (other, None) => other.as_str().to_lowercase(),
         };
         vec![job_name(&job.job), job.faults.join(", "), job.gpu_hours.clone(), outcome]
     };
@@ -130,7 +131,7 @@ fn table(header: &[&str], rows: impl Iterator<Item = Vec<String>>) -> String {
 fn totals_row(totals: &ReportTotals) -> Vec<String> {
     let mut row = vec![
         totals.number.to_string(),
-        or_none(totals.verdict.clone()),
+        or_none(totals.verdict.clone().map(String::from)),
         totals.affected.to_string(),
         totals.failed.to_string(),
     ];
@@ -144,7 +145,7 @@ fn job_row(job: &ReportedJob) -> Vec<String> {
         Some(next) if *next != job.cluster => format!("{} -> {next}", job.cluster),
         _ => job.cluster.clone(),
     };
-    let mut row = vec![attempt_name(job), job.outcome.clone(), cluster, few(&job.nodes), few(&job.pods)];
+    let mut row = vec![attempt_name(job), job.outcome.to_string(), cluster, few(&job.nodes), few(&job.pods)];
     row.extend([job.detect_ms, job.place_ms, job.run_ms].map(seconds));
     row.extend([job.lost_gpu_hours.clone(), dollars(&job.cost)]);
     row

@@ -48,7 +48,7 @@ pub fn history(moves: &[AliasMove]) -> String {
         vec![
             one.time.clone(),
             one.alias.clone(),
-            one.action.clone(),
+            one.action.to_string(),
             cell(one.from),
             cell(one.to),
             harmless(&one.user),

@@ -1,6 +1,7 @@
 //! The tables of `muster queue list` and `muster queue tree`.
 
 use muster_api::queues::{Quota, QuotaNode, QuotaTrees};
+use muster_api::words::QuotaNodeKind;
 use muster_model::{USD_PER_HOUR, is_device};
 
 use crate::verbs::grid::grid;
@@ -11,7 +12,7 @@ const NONE: &str = "no queues; `muster queue create NAME --gpus N` creates one\n
 
 /// Lists the ClusterQueues with their jobs and states.
 pub fn list(answer: &QuotaTrees, wide: bool) -> String {
-    let queues = answer.items.iter().filter(|node| node.kind == "ClusterQueue");
+    let queues = answer.items.iter().filter(|node| node.kind == QuotaNodeKind::ClusterQueue);
     let count = |count: Option<u64>| count.map(|count| count.to_string()).unwrap_or_default();
     let row = |queue: &QuotaNode| {
         let used: Vec<_> =

@@ -27,10 +27,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Subcommand)]
 pub enum ChangeCommand {
-    /// Add a replica, and print the line that starts it on its machine
+    /// Add a hub replica, and print the line that starts it on its machine
     #[command(mut_arg("address", |arg| arg.required(true)))]
     Add(AddArgs),
-    /// Remove a replica, or cancel its join
+    /// Remove a hub replica, or cancel its join
     Remove {
         /// Accept that agents are stranded, or history is lost
         #[arg(long)]
@@ -38,19 +38,19 @@ pub enum ChangeCommand {
         #[command(flatten)]
         replica: NameArgs,
     },
-    /// Remove a replica and add it again with a new id, by default at the same address
+    /// Remove a hub replica and add it again with a new id, by default at the same address
     Replace(AddArgs),
-    /// Change the address of a replica that keeps its folder
+    /// Change the address of a hub replica that keeps its folder
     Move {
         #[command(flatten)]
         to: AddressArgs,
-        /// Accept that agents are stranded, or the hub pauses until the replica has restarted
+        /// Move it even if some agents cannot reconnect, or the hub pauses until it has restarted
         #[arg(long)]
         force: bool,
         #[command(flatten)]
         replica: NameArgs,
     },
-    /// Make a replica the leader
+    /// Make a hub replica the leader
     TransferLeader(NameArgs),
     /// Fetch a new replica's keys and configuration; `muster replicas add` prints this command
     Join(JoinArgs),
@@ -58,7 +58,7 @@ pub enum ChangeCommand {
 
 #[derive(Args)]
 pub struct NameArgs {
-    /// Name of the replica
+    /// Name of the hub replica
     name: String,
     #[command(flatten)]
     hub: HubArgs,
@@ -77,7 +77,7 @@ pub struct AddArgs {
 
 #[derive(Args)]
 pub struct AddressArgs {
-    /// Host of the replica, with its API port unless that is 7440. Members use that port plus 11, and replicas plus 21
+    /// Host of the hub replica, with its API port unless that is 7440. Members use that port plus 11, and replicas plus 21
     #[arg(long, value_name = "HOST[:PORT]", value_parser = |text: &str| parse_address(text, API_PORT))]
     address: Option<Address>,
     /// Another address for members, with its port unless that is 7451

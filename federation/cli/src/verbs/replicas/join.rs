@@ -29,7 +29,7 @@ pub struct JoinArgs {
     /// The invitation from `muster replicas add`
     #[arg(env = "MUSTER_REPLICA_INVITATION", hide_env_values = true)]
     invitation: String,
-    /// Folder for the replica's data, keys and configuration
+    /// Folder for the hub replica's data, keys and configuration
     #[arg(long, value_name = "DIR", required_unless_present = "package")]
     state: Option<PathBuf>,
     /// Use the paths and the user of the systemd unit; needs root

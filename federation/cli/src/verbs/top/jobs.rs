@@ -87,7 +87,7 @@ fn device_row(device: &DeviceUse, wide: bool) -> Vec<String> {
         sparkline(&device.recent, if wide { usize::MAX } else { 2 * SAMPLES }),
     ];
     if wide {
-        row.extend([&device.cluster, &device.node, &device.source].map(|text| or_dash(text)));
+        row.extend([&device.cluster, &device.node, device.source.as_str()].map(or_dash));
     }
     row
 }

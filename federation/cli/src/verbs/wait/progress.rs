@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use jiff::{SignedDuration, Timestamp};
 use muster_api::jobs::{ClusterPods, Explanation};
+use muster_api::words::JobPhase;
 use serde_json::Value;
 
 use crate::verbs::money::dollars;
@@ -63,7 +64,7 @@ impl Progress {
             _ => PodCounts::sum(&explanation.clusters),
         };
         let cluster = |row: &ClusterPods| (harmless(&row.cluster), PodCounts::sum(std::slice::from_ref(row)));
-        let reason = if pods.running == 0 || explanation.phase == "Unknown" {
+        let reason = if pods.running == 0 || explanation.phase == JobPhase::Unknown {
             let known = explanation.estimate.as_ref().filter(|estimate| estimate.unknown.is_none());
             joined([
                 known.map(|it| format!("starts {}", harmless(&it.summary))),
@@ -140,7 +141,7 @@ impl Progress {
 /// Says why no pod of a job runs: the cause of its last eviction, and its present obstacle.
 pub fn wait_reason(explanation: &Explanation) -> String {
     // A running job keeps the record of an eviction that is over.
-    let evicted = explanation.evicted.clone().filter(|_| explanation.phase != "Running");
+    let evicted = explanation.evicted.clone().filter(|_| explanation.phase != JobPhase::Running);
     harmless(&joined([evicted, Some(explanation.summary.clone()), explanation.limit.clone()]))
 }
 

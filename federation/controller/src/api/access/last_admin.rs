@@ -16,7 +16,7 @@ use crate::api::http::call::Call;
 use crate::clock::now;
 
 const REASON: &str = "this would leave the hub without an administrator; first add another one with `muster user add NAME \
-                      --group system:masters`. If all credentials are lost, `muster user recover` issues one from a replica's \
+                      --group system:masters`. If all credentials are lost, `muster user recover` issues one from a hub replica's \
                       data folder";
 
 /// Checks a command that changes the object `key`.

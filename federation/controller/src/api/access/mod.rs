@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  permit: authn --> impersonation --> authz --> Decision --> checked again by apply, and every second for streams
-//!  writes also pass: escalation, secret_use, pod_security, last_admin
+//!  writes also pass: escalation, secret_use, last_admin
 //! ```
 
 pub mod authn;
@@ -12,7 +12,6 @@ pub mod impersonation;
 pub mod last_admin;
 pub mod logouts;
 pub mod permit;
-pub mod pod_security;
 pub mod reviews;
 pub mod secret_use;
 pub mod session;

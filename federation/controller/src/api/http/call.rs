@@ -9,11 +9,12 @@ use http::header::HeaderName;
 use http::request::Parts;
 use http_body_util::BodyExt;
 use muster_core::State;
+pub use muster_kubeapi::refusal::check_level;
 use muster_kubeapi::schema::Schemas;
 use muster_kubeapi::status::Status;
 use muster_kubeapi::validate::{StructureError, structure};
 use muster_kubeapi::{document, negotiate};
-use muster_model::{Answer, AuditVerb, Command, Connect, Decision, Entry, Key, Rejection, level, mutant};
+use muster_model::{Answer, AuditVerb, Command, Connect, Decision, Entry, Key, Rejection, level};
 use muster_proto::log::level_of;
 use parking_lot::Mutex;
 use serde::Deserialize;
@@ -201,21 +202,6 @@ pub async fn read_body(mut body: Body, max_bytes: usize) -> Result<Bytes, Status
         return Err(Status::too_large(&format!("limit is {max_bytes}")));
     }
     Ok(kept.freeze())
-}
-
-/// Rejects commands that an older replica could not apply. Clients retry automatically.
-///
-/// # Errors
-/// 503 naming the required feature level.
-pub fn check_level(needed: u32, committed: u32) -> Result<(), Status> {
-    if needed <= committed || mutant!(written_before_all_can_read) {
-        return Ok(());
-    }
-    let why = format!(
-        "this needs feature level {needed} and the hub has committed {committed}: upgrade every replica \
-         (`muster replicas` lists them), then run `muster upgrade finish`"
-    );
-    Err(refusal::unavailable(&why))
 }
 
 /// Parses the JSON body of one of Muster's own endpoints.

@@ -80,14 +80,14 @@ pub async fn ask(call: &Call, to: ReplicaId, method: &str, uri: String, body: By
     let request = HttpRequest { method: method.to_owned(), ..as_passed_on(call, uri, &body) };
     let unreachable = |error: tonic::Status| {
         refusal::unavailable(&format!(
-            "the replica that can answer was not reached: {}; try again",
+            "the hub replica that can answer was not reached: {}; try again",
             error.message()
         ))
     };
     let mut chunks = call.api.hub.peers().http(to, request).await.map_err(unreachable)?;
     let Some(HttpChunk { part: Some(Part::Head(head)) }) = chunks.message().await.map_err(unreachable)?
     else {
-        return Err(Status::internal("a replica answered without a head"));
+        return Err(Status::internal("a hub replica answered without a head"));
     };
     let response = answer(call, &head, chunks);
     if response.status() != StatusCode::TOO_MANY_REQUESTS {

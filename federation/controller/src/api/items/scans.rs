@@ -3,13 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use muster_kubeapi::status::Status;
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::Instant;
 
-use super::roster::Roster;
-use super::shared::{LIFETIME, Shared};
+use super::roster::SharedRoster;
+use super::shared::Shared;
 
 /// How long a result is shared that is costly and changes slowly.
 const SLOW_LIFETIME: Duration = Duration::from_secs(15);
@@ -19,15 +18,13 @@ const RUNNING_MAX: usize = 2;
 const ROSTER_KEPT: Duration = Duration::from_secs(5);
 
 /// A roster, and the time until which it answers requests.
-type NewestRoster = Mutex<Option<(Arc<Roster>, Instant)>>;
+type NewestRoster = Mutex<Option<(Arc<SharedRoster>, Instant)>>;
 
 /// The shared results of one replica.
 pub struct Scans {
     pub months: Shared<Option<String>>,
     /// The reason and the fix of a job that can never start. The planner tries every member for it.
     pub never_starts: Shared<Option<(String, Option<String>)>>,
-    /// Whole answers, as JSON.
-    pub answers: Shared<Bytes>,
     roster: Arc<NewestRoster>,
     running: Arc<Semaphore>,
 }
@@ -37,7 +34,6 @@ impl Default for Scans {
         Scans {
             months: Shared::new(SLOW_LIFETIME),
             never_starts: Shared::new(SLOW_LIFETIME),
-            answers: Shared::new(LIFETIME),
             roster: Arc::default(),
             running: Arc::new(Semaphore::new(RUNNING_MAX)),
         }
@@ -49,10 +45,10 @@ impl Scans {
     ///
     /// # Errors
     /// Those of `make`.
-    pub async fn roster<Made: Future<Output = Result<Roster, Status>>>(
+    pub async fn roster<Made: Future<Output = Result<SharedRoster, Status>>>(
         &self,
-        make: impl FnOnce(Option<Arc<Roster>>) -> Made,
-    ) -> Result<Arc<Roster>, Status> {
+        make: impl FnOnce(Option<Arc<SharedRoster>>) -> Made,
+    ) -> Result<Arc<SharedRoster>, Status> {
         let asked = Instant::now();
         let mut newest = self.roster.lock().await;
         if let Some((roster, until)) = &*newest
@@ -70,7 +66,7 @@ impl Scans {
     }
 
     /// Returns a recent roster if one is there now.
-    pub fn ready_roster(&self) -> Option<Arc<Roster>> {
+    pub fn ready_roster(&self) -> Option<Arc<SharedRoster>> {
         let (roster, until) = self.roster.try_lock().ok()?.clone()?;
         (Instant::now() < until).then_some(roster)
     }

@@ -1,179 +1,156 @@
-//! Admission of a request body before it is proposed: strips server-owned fields and runs the kind's own admission.
+//! The edge of `muster_admission`: gives it a state and the request's user, and performs the effects of its verdict.
 
-use aws_lc_rs::digest;
-use muster_kubeapi::canonical::canonicalize;
-use muster_kubeapi::kinds::{self, Admitted, StoredKind};
+use muster_admission::{Accepted, Author, Effects, PolicySet, Refusal, User, Verdict, Write};
+use muster_core::State;
+use muster_kubeapi::access::{Action, POLICY_KINDS};
+use muster_kubeapi::kinds::{StoredKind, Warning, render};
+use muster_kubeapi::resource::Resource;
 use muster_kubeapi::status::Status;
-use muster_kubeapi::validate::repeated;
-use muster_model::{DocumentHash, Principal, Uid};
-use serde_json::{Map, Value};
+use muster_model::{Command, Key, Kind, Put, Uid, kinds};
+use muster_proto::log::level_of;
 
-use crate::random::random_uid;
+use super::lookup;
+use crate::api::access::{authz, escalation, secret_use};
+use crate::api::http::call::{Call, check_level};
+use crate::blocking;
 
-/// Metadata fields that only the hub sets.
-const SYSTEM_FIELDS: [&str; 7] = [
-    "creationTimestamp",
-    "deletionGracePeriodSeconds",
-    "deletionTimestamp",
-    "generation",
-    "managedFields",
-    "selfLink",
-    "resourceVersion",
-];
-
-/// Fields of `metadata` that an update copies from the stored object.
-const KEPT: [&str; 5] =
-    ["uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds", "generateName"];
-
-/// The kind that embeds the runtime that it references.
-pub const TRAIN_JOB: &str = "TrainJob";
-
-/// Client-supplied values of fields that only the hub sets.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Given {
-    pub uid: String,
-    pub resource_version: String,
+/// A write that has passed admission, and that its user has the rights for.
+pub struct Allowed {
+    pub put: Put,
+    /// The warnings about the object's own fields.
+    pub warnings: Vec<Warning>,
+    /// The warnings of roles, Pod Security and policies.
+    pub violations: Vec<String>,
 }
 
-/// Removes the fields that only the hub sets: `status` and parts of `metadata`.
-pub fn take_system_fields(object: &mut Value) -> Given {
-    if let Some(map) = object.as_object_mut() {
-        map.remove("status");
-    }
-    let Some(meta) = meta_of(object) else { return Given::default() };
-    let text =
-        |meta: &Map<String, Value>, key| meta.get(key).and_then(Value::as_str).unwrap_or_default().to_owned();
-    let given = Given { uid: text(meta, "uid"), resource_version: text(meta, "resourceVersion") };
-    meta.retain(|field, _| field != "uid" && !SYSTEM_FIELDS.contains(&field.as_str()));
-    given
-}
-
-/// Defaults and validates a new object, and assigns its uid. A job that names no queue is labelled with `default_queue`.
+/// Admits a new object. `action` is that of the request, which a denial is audited with.
 ///
 /// # Errors
-/// 422 with every field that is wrong.
-pub fn admit_new(
-    kind: &StoredKind,
-    mut object: Value,
-    default_queue: Option<&str>,
-) -> Result<(Uid, Admitted), Status> {
-    let uid = random_uid();
-    if let Some(meta) = meta_of(&mut object) {
-        meta.insert("uid".to_owned(), Value::String(uid.to_string()));
+/// The refusal, or 503 without a leader.
+pub async fn create(
+    call: &Call,
+    action: Action,
+    write: Write<'_>,
+    is_dry_run: bool,
+) -> Result<Allowed, Status> {
+    let mut state = call.api.hub.stale();
+    if muster_admission::needs_newest_state(&state, &write) {
+        state = Box::pin(call.newest()).await?.into();
     }
-    canonicalize(&kind.resource, &mut object);
-    refuse_shared_claims(kind, &object)?;
-    if let Some(queue) = default_queue {
-        kinds::label_with_queue(&kind.resource, &mut object, queue);
-    }
-    Ok((uid, admitted(kind, object, None)?))
+    admit(call, &state, action, write, is_dry_run).await
 }
 
-/// This is no rule of the kinds, so that stored CronJobs with such claims still create their Jobs.
-fn refuse_shared_claims(kind: &StoredKind, object: &Value) -> Result<(), Status> {
-    if !kind.resource.is_work() && !kind.resource.quirks.has_pod_templates {
-        return Ok(());
-    }
-    let errors = kinds::shared_claims(object);
-    if errors.is_empty() { Ok(()) } else { Err(Status::invalid(&kind.resource, name_of(object), &errors)) }
-}
-
-/// Adds the defaults to a changed object, and the stored fields that an update keeps.
-pub fn complete_changed(kind: &StoredKind, object: &mut Value, old: &Value) {
-    if let (true, Some(top), Some(status)) =
-        (kind.resource.quirks.stores_status, object.as_object_mut(), old.get("status"))
+/// Admits a write in this state.
+///
+/// # Errors
+/// The refusal, or 503 without a leader.
+pub async fn admit(
+    call: &Call,
+    state: &State,
+    action: Action,
+    write: Write<'_>,
+    is_dry_run: bool,
+) -> Result<Allowed, Status> {
+    let action = action.named(&write.key.name);
+    let resource = &write.kind.resource;
+    let uid = write.base.uid();
+    let old = write.base.old();
+    let policies = call.api.policies.of(state).await?;
+    let author = Author::User(user(call, state, policies.as_deref(), is_dry_run));
+    let Verdict { result, effects } = if write.key.is(kinds::ADMISSION_POLICY) {
+        blocking::slow(|| muster_admission::admit(state, &author, write))
+    } else {
+        muster_admission::admit(state, &author, write)
+    };
+    let mut violations = Vec::new();
+    // Labels decide on the aggregation of roles; for jobs, only the body matters.
+    if let Ok(Accepted { put, .. }) = &result
+        && (old.is_none_or(|old| old.document.body != put.document.body) || is_role_or_binding(&put.key))
     {
-        top.entry("status").or_insert_with(|| status.clone());
+        violations.extend(check_rights(call, &action, resource, put, uid).await?);
     }
-    if let Some(copy) = kind.resource.quirks.runtime {
-        (copy.keep)(object, old);
-    }
-    if let Some(meta) = meta_of(object) {
-        for field in KEPT {
-            if let Some(value) = old["metadata"].get(field) {
-                meta.insert(field.to_owned(), value.clone());
-            }
+    violations.extend(perform(call, state, effects).await?);
+    match result {
+        Ok(Accepted { put, warnings }) => Ok(Allowed { put, warnings, violations }),
+        Err(Refusal::Denied(reason)) => {
+            // This replica may not have seen a weaker label yet. The request is then decided again.
+            Box::pin(call.newest()).await?;
+            Err(authz::deny(call, &action, &reason))
         }
+        Err(refusal) => Err(refusal.status(resource, &action.name)),
     }
-    canonicalize(&kind.resource, object);
-    (kind.resource.default)(object);
 }
 
-/// Defaults and validates an object. `old` is the stored object of an update.
+/// Admits a deletion, and returns its warnings.
 ///
 /// # Errors
-/// 422 with every field that is wrong.
-pub fn admitted(kind: &StoredKind, object: Value, old: Option<&Value>) -> Result<Admitted, Status> {
-    // Taken before, since admission consumes the object.
-    let name = name_of(&object).to_owned();
-    let strict = kinds::strict_errors(&kind.resource, &object, old);
-    let admitted = kinds::admit(kind, object, old);
-    let admitted = admitted.and_then(|admitted| if strict.is_empty() { Ok(admitted) } else { Err(strict) });
-    admitted.map_err(|errors| {
-        let errors = if old.is_some() { repeated(&kind.resource, errors) } else { errors };
-        Status::invalid(&kind.resource, &name, &errors)
-    })
-}
-
-/// Refuses a document that is too large to be stored.
-///
-/// # Errors
-/// 413 with its size.
-pub fn check_size(admitted: &Admitted, max_bytes: usize) -> Result<(), Status> {
-    let bytes = admitted.document.metadata.len() + admitted.document.body.len();
-    if bytes <= max_bytes {
-        return Ok(());
+/// The first denial of a policy.
+pub async fn delete(call: &Call, key: &Key, is_dry_run: bool) -> Result<Vec<String>, Status> {
+    if call.api.hub.stale().count(&Kind::new(kinds::ADMISSION_BINDING)) == 0 {
+        return Ok(Vec::new());
     }
-    Err(Status::too_large(&format!("the object takes {bytes} bytes, at most {max_bytes} are stored")))
+    let state = call.newest().await?;
+    let (Some(kind), Some(stored)) = (StoredKind::of(&key.kind), state.load(key)) else {
+        return Ok(Vec::new());
+    };
+    let opened = lookup::open(&call.api.vault, &stored)?;
+    let policies = call.api.policies.of(&state).await?;
+    let user = user(call, &state, policies.as_deref(), is_dry_run);
+    let Verdict { result, effects } = muster_admission::admit_deletion(&state, &user, kind, &opened);
+    let warnings = perform(call, &state, effects).await?;
+    result.map_err(|refusal| refusal.status(&kind.resource, &key.name))?;
+    Ok(warnings)
 }
 
-/// Hashes an idempotency key with its principal, so that equal keys of different users do not collide.
-pub fn idempotency(principal: &Principal, key: &str) -> DocumentHash {
-    let mut context = digest::Context::new(&digest::SHA256);
-    context.update(&(principal.as_str().len() as u64).to_be_bytes());
-    context.update(principal.as_str().as_bytes());
-    context.update(key.as_bytes());
-    let digest = context.finish();
-    let first: [u8; 16] = digest.as_ref()[..16].try_into().expect("SHA-256 has 32 bytes");
-    DocumentHash(u128::from_be_bytes(first))
-}
-
-/// Returns `metadata`, creating it if missing.
-pub fn meta_of(object: &mut Value) -> Option<&mut Map<String, Value>> {
-    let meta = object.as_object_mut()?.entry("metadata").or_insert_with(|| Value::Object(Map::new()));
-    if meta.is_null() {
-        *meta = Value::Object(Map::new());
+fn user<'a>(call: &'a Call, state: &State, policies: Option<&'a PolicySet>, is_dry_run: bool) -> User<'a> {
+    let identity = &call.user.identity;
+    let is_administrator =
+        policies.is_some() && authz::basis(&call.api, state, identity, &Action::everything()).is_some();
+    let object_max_bytes = call.api.limits.object_max_bytes;
+    User {
+        identity,
+        principal: call.user.principal(),
+        policies,
+        is_administrator,
+        is_dry_run,
+        object_max_bytes,
     }
-    meta.as_object_mut()
 }
 
-/// Returns `metadata.name`, or an empty string.
-pub fn name_of(object: &Value) -> &str {
-    object["metadata"]["name"].as_str().unwrap_or_default()
+/// Returns the warnings.
+async fn perform(call: &Call, state: &State, effects: Effects) -> Result<Vec<String>, Status> {
+    // Apply confirms that the state was current, which saves each create a round trip to the leader.
+    match effects.namespace_read {
+        Some(namespace) if state.get(&namespace).is_some() => call.rely_on([namespace]),
+        Some(namespace) => call.rely_on_absence(namespace),
+        None => {}
+    }
+    for record in effects.audits {
+        let command = Command::Connect(record);
+        check_level(level_of(&command), state.feature_level())?;
+        Box::pin(call.commit(command)).await?;
+    }
+    Ok(effects.violations)
 }
 
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
+fn is_role_or_binding(key: &Key) -> bool {
+    POLICY_KINDS.contains(&key.kind.as_str())
+}
 
-    use super::*;
-
-    #[test]
-    fn what_only_the_hub_says_is_taken_away() {
-        let mut object = json!({"status": {"active": 1}, "metadata": {"name": "a", "uid": "u", "resourceVersion": "7",
-            "generation": 3, "managedFields": [], "labels": {"a": "b"}}});
-        let given = take_system_fields(&mut object);
-        assert_eq!(given, Given { uid: "u".to_owned(), resource_version: "7".to_owned() });
-        assert_eq!(object, json!({"metadata": {"name": "a", "labels": {"a": "b"}}}));
-        let mut object = json!({"metadata": null});
-        assert_eq!(take_system_fields(&mut object), Given::default());
+/// Checks the rights that depend on the content of a write. Returns a warning, if there is one.
+async fn check_rights(
+    call: &Call,
+    action: &Action,
+    resource: &Resource,
+    put: &Put,
+    uid: Uid,
+) -> Result<Option<String>, Status> {
+    let body = || put.document.body_text(&put.key.name, &uid.to_string());
+    if is_role_or_binding(&put.key) {
+        return Box::pin(escalation::check(call, action, &put.key, &render::tree(&body()))).await;
     }
-
-    #[test]
-    fn a_key_is_its_principals_own() {
-        let hash = |who: &str, key: &str| idempotency(&Principal::new(who), key);
-        assert_eq!(hash("a", "k"), hash("a", "k"));
-        assert_ne!(hash("a", "bk"), hash("ab", "k"));
-        assert_ne!(hash("a", "k"), hash("b", "k"));
+    if put.key.work().is_some() || resource.quirks.has_pod_templates {
+        secret_use::check(call, action, &body()).await?;
     }
+    Ok(None)
 }

@@ -1,9 +1,8 @@
 //! Server-side apply: a PATCH that changes an object or creates it.
 
 use bytes::Bytes;
-use http::StatusCode;
+use muster_admission::metadata;
 use muster_kubeapi::managed::{Applied, Configuration};
-use muster_kubeapi::negotiate::Endpoint;
 use muster_kubeapi::patch::{PatchKind, check_applied};
 use muster_kubeapi::path::Request;
 use muster_kubeapi::resource::Verb;
@@ -11,11 +10,10 @@ use muster_kubeapi::status::{Reason, Status};
 use muster_kubeapi::validate::identity;
 use serde_json::Value;
 
-use super::admission;
 use super::change::{self, Change};
+use super::reply::Reply;
 use super::write::{self, TRIES};
 use crate::api::http::call::Call;
-use crate::api::http::respond::{Answered, Wanted};
 
 /// Whether a PATCH is a valid apply.
 pub fn is_asked(call: &Call, request: &Request) -> bool {
@@ -26,21 +24,18 @@ pub fn is_asked(call: &Call, request: &Request) -> bool {
 ///
 /// # Errors
 /// An invalid body or result, 409 for fields of other managers, or a rejection by the hub.
-pub async fn answer(
+pub async fn apply(
     call: &Call,
     request: &Request,
     body: &Bytes,
     complete: impl Fn(&mut Value) -> Result<(), Status>,
-) -> Answered {
-    let wanted = Wanted::of(call, Endpoint::Object, &request.query)?;
+) -> Result<Reply, Status> {
     let configuration = Configuration::parse(request.resource, body, request.options.field_validation)?;
     let writer = change::writer(call, request);
     let apply = |live: Option<&Value>| {
         let applied = configuration.apply(&writer, live, request.options.force == Some(true))?;
         check_applied(request.resource, &applied.object).map(|()| applied)
     };
-    let respond =
-        |code, written| write::answer(call, request, &wanted, code, written, configuration.warnings.clone());
     let may_create = request.subresource.is_none() && request.resource.verbs.contains(&Verb::Create);
     // Another client may create or delete the object between the two steps.
     for _ in 0..TRIES {
@@ -50,14 +45,14 @@ pub async fn answer(
         });
         match changed.await {
             Err(status) if status.reason == Reason::NotFound && may_create => {}
-            written => return respond(StatusCode::OK, written?),
+            written => return Ok(written?.after(configuration.warnings.clone())),
         }
         let Applied { mut object, managers } = apply(None)?;
         prepare_new(request, &mut object)?;
         complete(&mut object)?;
         match Box::pin(write::create_missing(call, request, object, Some(managers))).await {
             Err(status) if status.reason == Reason::AlreadyExists => {}
-            written => return respond(StatusCode::CREATED, written?),
+            written => return Ok(written?.after(configuration.warnings.clone())),
         }
     }
     Err(Status::conflict(request.resource, request.name.as_deref().unwrap_or_default()))
@@ -65,11 +60,11 @@ pub async fn answer(
 
 fn prepare_new(request: &Request, object: &mut Value) -> Result<(), Status> {
     identity(object, request.namespace.as_deref(), request.name.as_deref())?;
-    let uid = admission::take_system_fields(object).uid;
+    let uid = metadata::take_system_fields(object).uid;
     if uid.is_empty() {
         return Ok(());
     }
     let why =
         format!("uid mismatch: the provided object specified uid {uid}, and no existing object was found");
-    Err(Status::conflict_because(request.resource, admission::name_of(object), &why))
+    Err(Status::conflict_because(request.resource, metadata::name_of(object), &why))
 }

@@ -1,44 +1,35 @@
 //! One change of a stored object: the part of it that a request may change, and its field managers afterwards.
 
 use http::header::USER_AGENT;
-use muster_kubeapi::canonical::canonicalize;
+use muster_admission::Tracking;
+use muster_admission::metadata::{Given, take_system_fields};
 use muster_kubeapi::field::FieldError;
-use muster_kubeapi::kinds::{
-    Admitted, Managed, StoredKind, keep_container_defaults, label_with_queue, resume_for_queue, same_content,
-    written_status,
-};
+use muster_kubeapi::kinds::written_status;
 use muster_kubeapi::managed::{Managers, Writer, manager_name};
 use muster_kubeapi::path::Request;
 use muster_kubeapi::resource::{Origin, Verb};
 use muster_kubeapi::status::{Reason, Status};
 use muster_kubeapi::validate::{identity, repeated};
 use muster_model::Object;
-use muster_quota::Quotas;
 use serde_json::{Value, json};
 
-use super::admission::{self, Given};
 use crate::api::http::call::Call;
 use crate::api::http::refusal;
 use crate::clock::now;
 
 /// The new version of an object, not validated yet.
 pub struct Change {
-    pub(super) object: Value,
-    tracking: Tracking,
-}
-
-/// The source of the managers after a change.
-enum Tracking {
-    /// They follow from the changed fields, starting from the `managedFields` that the client sent, if any.
-    Update(Value),
-    /// An apply has computed them.
-    Applied(Managers),
+    object: Value,
+    /// The `managedFields` that the client has sent, if any.
+    given_managers: Value,
+    /// The managers that an apply has computed.
+    applied: Option<Managers>,
 }
 
 impl Change {
     /// Creates a change to an object that the hub computed.
     pub fn of(object: Value) -> Change {
-        Change { object, tracking: Tracking::Update(Value::Null) }
+        Change { object, given_managers: Value::Null, applied: None }
     }
 
     /// Creates a change to an object that a client sent or patched. `shown` is `old` as clients see it.
@@ -48,7 +39,7 @@ impl Change {
     pub fn sent(request: &Request, mut object: Value, old: &Object, shown: &Value) -> Result<Change, Status> {
         identity(&mut object, request.namespace.as_deref(), request.name.as_deref())?;
         let (status, managers) = (object["status"].take(), object["metadata"]["managedFields"].take());
-        check_given(request, &admission::take_system_fields(&mut object), old)?;
+        check_given(request, &take_system_fields(&mut object), old)?;
         if request.subresource.is_some_and(|sub| sub.name == "status") {
             check_status(request, &status, old, shown)?;
             let mut sent = std::mem::replace(&mut object, shown.clone());
@@ -58,61 +49,18 @@ impl Change {
             }
             object["status"] = if status.is_null() { json!({}) } else { status };
         }
-        Ok(Change { object, tracking: Tracking::Update(managers) })
+        Ok(Change { object, given_managers: managers, applied: None })
     }
 
     /// Sets the managers that an apply has computed.
     pub fn applied(self, managers: Managers) -> Change {
-        Change { tracking: Tracking::Applied(managers), ..self }
+        Change { applied: Some(managers), ..self }
     }
 
-    /// Whether the change does not come from an apply.
-    pub fn is_update(&self) -> bool {
-        matches!(self.tracking, Tracking::Update(_))
-    }
-
-    /// Validates the change against the stored object, and records its managers.
-    ///
-    /// # Errors
-    /// 422 with every field that is wrong.
-    pub fn admit(
-        self,
-        kind: &StoredKind,
-        writer: &Writer<'_>,
-        old: &Object,
-        mut shown: Value,
-        quotas: &Quotas,
-    ) -> Result<Admitted, Status> {
-        let Change { mut object, tracking } = self;
-        // Older versions stored objects as they were sent.
-        canonicalize(&kind.resource, &mut shown);
-        let caveat = resume_for_queue(&kind.resource, &mut object, Some(&shown));
-        keep_container_defaults(&kind.resource, &mut object, old);
-        admission::complete_changed(kind, &mut object, &shown);
-        // A job that loses its queue's label gets that of the default queue, which takes it.
-        let had_label = old.job().is_some_and(|job| job.spec.constraints.queue_label().is_some());
-        if had_label && let Some(queue) = quotas.queue_for(&old.key.namespace, None) {
-            label_with_queue(&kind.resource, &mut object, &queue);
-        }
-        let managers = match tracking {
-            Tracking::Update(given) => {
-                let mut live = shown.clone();
-                (kind.resource.default)(&mut live);
-                writer.update(&live, &object, &given)
-            }
-            Tracking::Applied(managers) => managers,
-        };
-        let mut admitted = admission::admitted(kind, object, Some(&shown))?;
-        admitted.warnings.extend(caveat);
-        // A new time in `managedFields` alone is no change.
-        let is_same = same_content(&admitted.document, &old.document)
-            && (&admitted.finalizers, &admitted.owners) == (&old.meta.finalizers, &old.meta.owners);
-        if is_same && managers.own_the_same(&Managers::of(&shown)) {
-            admitted.document = old.document.clone();
-        } else {
-            Managed::Entries(managers).store(&mut admitted.document);
-        }
-        Ok(admitted)
+    /// Returns the object, and the source of its managers.
+    pub fn into_parts(self, writer: Writer<'static>) -> (Value, Tracking) {
+        let update = Tracking::Update { writer, given: self.given_managers };
+        (self.object, self.applied.map_or(update, Tracking::Applied))
     }
 }
 

@@ -16,7 +16,7 @@ use muster_model::{
     Answer, Command, Delete, Deletion, Key, Object, Precondition, Propagation, Rejection, Revision, Uid,
 };
 
-use super::{lookup, policy_checks, read};
+use super::{admission, lookup, read};
 use crate::api::access::last_admin;
 use crate::api::http::call::Call;
 use crate::api::http::lists::{self, Page};
@@ -40,7 +40,7 @@ pub async fn one(call: &Call, request: &Request, body: &Bytes) -> Answered {
         None if request.resource.quirks.orphan_warning.is_some() => call.newest().await?.load(&key),
         found => found,
     };
-    let mut warnings = Box::pin(policy_checks::check_delete(call, &key, options.dry_run)).await?;
+    let mut warnings = Box::pin(admission::delete(call, &key, options.dry_run)).await?;
     warnings.extend(job.and_then(|job| default_for_others(request.resource, &job, &mut options)));
     let object = match propose(call, &options, key, precondition).await? {
         Ok(Answer::Removed(object)) => match last_state(call, request.resource, &options, &object) {
@@ -124,7 +124,7 @@ async fn delete_item(call: &Call, options: &Options, item: &Item) -> Result<Opti
     let precondition = Precondition { uid: Some(object.meta.uid), revision: None };
     let mut options = options.clone();
     default_for_others(&kind.resource, object, &mut options);
-    Box::pin(policy_checks::check_delete(call, &object.key, options.dry_run)).await?;
+    Box::pin(admission::delete(call, &object.key, options.dry_run)).await?;
     match propose(call, &options, object.key.clone(), precondition).await? {
         Ok(_) => Ok(Some(item.clone())),
         Err(Rejection::NotFound(_) | Rejection::UidChanged { .. }) => Ok(None),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use muster_core::State;
 use muster_kubeapi::status::Status;
-use muster_model::{Attempt, Key, MemberName, Object};
+use muster_model::{Attempt, Key};
 
 use crate::api::http::call::Call;
 use crate::api::items::item::Item;
@@ -14,22 +14,10 @@ use crate::members::MirroredPod;
 /// Maximum members named in the warnings of one response.
 const WARNINGS_MAX: usize = 5;
 
-/// The message about a job whose state is unknown.
-pub fn about_job(state: &State, job: &Object) -> Option<String> {
-    let attempt = state.main_attempt(job)?;
-    Some(state.silence_of(attempt)?.of_job(&job.key, attempt, Some(now())))
-}
-
-/// The message about a member that is silent, or still has attempts of a previous agent.
-pub fn about_member(state: &State, member: &MemberName) -> Option<String> {
-    let of_attempts = || attempts_on(state, member).find_map(|(_, attempt)| attempt.silence.clone());
-    Some(state.silence(member).or_else(of_attempts)?.of_member(member, Some(now())))
-}
-
 /// Warnings for an answer with these objects: one for each silent member that runs some of them.
 pub fn warnings(state: &State, items: &[Item]) -> Vec<String> {
     if let [Item::Stored(_, job, _)] = items {
-        return Vec::from_iter(about_job(state, job));
+        return Vec::from_iter(muster_views::silence::about_job(state, job, now()));
     }
     let mut members = BTreeMap::new();
     for item in items {
@@ -73,13 +61,4 @@ pub fn check_contact(call: &Call, pod: &MirroredPod) -> Result<(), Status> {
 
 pub fn attempt_of<'a>(state: &'a State, job: &Key) -> Option<&'a Attempt> {
     state.get(job)?.job()?.attempt.as_deref()
-}
-
-/// The live attempts on a member, with their jobs.
-pub fn attempts_on<'a>(
-    state: &'a State,
-    member: &'a MemberName,
-) -> impl Iterator<Item = (&'a Key, &'a Attempt)> {
-    let attempts = state.holders_on(member).filter_map(|holder| Some((&holder.key, holder.attempt()?)));
-    attempts.filter(move |(_, attempt)| attempt.assignment.member == *member)
 }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
+use muster_admission::metadata::take_system_fields;
 use muster_kubeapi::document::{self, Encoding};
 use muster_kubeapi::kinds::deployment::selector_text;
 use muster_kubeapi::kinds::render;
@@ -13,7 +14,6 @@ use muster_kubeapi::schema::Schemas;
 use muster_kubeapi::status::{Reason, Status};
 use serde_json::{Value, json};
 
-use super::admission::take_system_fields;
 use super::{lookup, write};
 use crate::api::http::call::Call;
 use crate::api::http::respond::{self, Answered};

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use http::StatusCode;
+use muster_admission::metadata;
 use muster_kubeapi::access::Action;
 use muster_kubeapi::field::FieldError;
 use muster_kubeapi::kinds::{render, workload_of};
@@ -12,7 +13,7 @@ use muster_kubeapi::resource::Verb;
 use muster_kubeapi::status::Status;
 use muster_model::{Answer, Command, Key, SetActive};
 
-use super::{admission, change, lookup, write};
+use super::{change, lookup, write};
 use crate::api::access::authz;
 use crate::api::http::call::Call;
 use crate::api::http::refusal;
@@ -40,7 +41,7 @@ pub async fn update(call: &Call, request: &Request, body: &Bytes) -> Answered {
     } else {
         write::decoded(call, request, body)?.object
     };
-    change::check_given(request, &admission::take_system_fields(&mut new), &old)?;
+    change::check_given(request, &metadata::take_system_fields(&mut new), &old)?;
     let is_active = std::mem::replace(&mut new["spec"]["active"], shown["spec"]["active"].clone()) != false;
     if ["/spec", "/metadata/labels", "/metadata/annotations"]
         .iter()

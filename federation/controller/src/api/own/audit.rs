@@ -8,16 +8,17 @@
 
 use muster_api::audit::{self as api, AuditPage, AuditQuery};
 use muster_api::{Verbatim, routes};
-use muster_kubeapi::access::{Visibility, split_audit_name};
+use muster_kubeapi::access::Visibility;
 use muster_model::{AuditRecord, TimeMs};
 use muster_proto::history::decode_audit;
+use muster_views::audit;
 
 use super::history::{blocking, caught_up, gaps};
 use crate::api::access::authz;
 use crate::api::http::call::Call;
 use crate::api::http::query;
 use crate::api::http::respond::{self, Answered};
-use crate::history::{History, HistoryError, StreamName, frame_records, hex};
+use crate::history::{History, HistoryError, StreamName, frame_records};
 
 /// Maximum records that one request returns, and that it examines.
 const RETURNED_MAX: u64 = 1_000;
@@ -80,7 +81,7 @@ impl Search {
                     decode_audit(frame.payload)
                         .iter()
                         .filter(|record| self.matches(record))
-                        .map(shown_record),
+                        .map(audit::shown),
                 );
             }
         }
@@ -88,34 +89,6 @@ impl Search {
     }
 
     fn matches(&self, record: &AuditRecord) -> bool {
-        let query = &self.query;
-        let is = |wanted: &Option<String>, value: &str| wanted.as_ref().is_none_or(|wanted| wanted == value);
-        let (user, impersonator) = split_audit_name(record.principal.as_str());
-        record.time >= self.since
-            && is(&query.resource, record.key.kind.as_str())
-            && is(&query.namespace, &record.key.namespace)
-            && is(&query.name, &record.key.name)
-            && is(&query.refused, if record.refused.is_some() { "true" } else { "false" })
-            && (is(&query.user, user) || impersonator.is_some_and(|real| is(&query.user, real)))
-            && self.visible.shows(&record.key)
-    }
-}
-
-fn shown_record(record: &AuditRecord) -> api::AuditRecord {
-    api::AuditRecord {
-        sequence: record.sequence,
-        time: record.time.to_string(),
-        time_ms: record.time.0,
-        principal: record.principal.as_str().to_owned(),
-        verb: record.verb.as_str().to_owned(),
-        resource: record.key.kind.as_str().to_owned(),
-        namespace: record.key.namespace.to_string(),
-        name: record.key.name.to_string(),
-        uid: record.uid.map(|uid| uid.to_string()),
-        revision: record.revision.0.to_string(),
-        refused: record.refused.as_deref().map(str::to_owned),
-        denied: record.denied,
-        detail: record.detail.to_string(),
-        chain: hex(&record.chain),
+        record.time >= self.since && audit::matches(record, &self.query, &self.visible)
     }
 }

@@ -1,14 +1,11 @@
 //! Burst pool endpoints beyond the object API: queries to the leader, and actions.
 
 use bytes::Bytes;
-use muster_api::burst::{DestroyRequest, Destruction, PoolDemand, PoolExplanation, PoolMember};
+use muster_api::burst::{DestroyRequest, Destruction};
 use muster_api::common::SuccessStatus;
 use muster_api::routes;
 use muster_kubeapi::status::Status;
-use muster_leader::{PoolOutlook, PoolVerdict};
-use muster_model::{
-    Answer, BurstCommand, BurstPool, Command, Intent, Key, MemberName, PoolConditionKind, TimeMs, kinds,
-};
+use muster_model::{Answer, BurstCommand, BurstPool, Command, Key, MemberName, kinds};
 
 use crate::api::http::call::{Call, parsed};
 use crate::api::http::respond::{self, Answered};
@@ -31,48 +28,10 @@ pub async fn why(call: &Call, name: &str) -> Answered {
     let changed =
         || refusal::unavailable("the leader has just changed, or the pool has just gone; try again");
     let outlook = call.api.leader.pool_outlook(key).await.ok_or_else(changed)?;
-    respond::answer(&routes::EXPLAIN_POOL, &told(name, pool, &outlook, now()))
-}
-
-fn told(name: &str, pool: &BurstPool, outlook: &PoolOutlook, now: TimeMs) -> PoolExplanation {
-    let (wanted, reason, fix) = match &outlook.verdict {
-        PoolVerdict::Wanted(because) => (true, because.to_string(), None),
-        PoolVerdict::NotWanted { reason, fix } => (false, reason.clone(), fix.clone()),
-    };
-    let demand = &outlook.demand;
-    let terraform = pool.condition(PoolConditionKind::Terraform);
-    PoolExplanation {
-        pool: name.to_owned(),
-        wanted,
-        reason,
-        fix,
-        hourly: outlook.hourly.as_ref().ok().map(ToString::to_string),
-        price_cap: pool.spec.price_cap.to_string(),
-        waiting: PoolDemand {
-            jobs: demand.jobs,
-            fit_nowhere_else: demand.homeless,
-            wait_cost_per_hour: demand.wait_cost_per_hour.to_string(),
-            first: demand.first.as_ref().map(|key| format!("{}/{}", key.namespace, key.name)),
-        },
-        terraform: terraform.map(|told| told.message.to_string()),
-        active: pool.active().count(),
-        max: pool.spec.max,
-        cost_so_far: pool.cost_at(now).to_string(),
-        members: pool.status.intents.iter().map(|intent| member(intent, now)).collect(),
-    }
-}
-
-fn member(intent: &Intent, now: TimeMs) -> PoolMember {
-    PoolMember {
-        name: intent.member.to_string(),
-        intent: intent.id.to_string(),
-        phase: intent.phase.as_str().to_owned(),
-        since: intent.since.to_string(),
-        cost: intent.cost_at(now).to_string(),
-        because: intent.because.to_string(),
-        failure: intent.failure.as_deref().map(str::to_owned),
-        terminated_machines: intent.terminated.0.len() as u64,
-    }
+    respond::answer(
+        &routes::EXPLAIN_POOL,
+        &muster_views::pools::explain(name, pool, &outlook, &super::viewer(call, ""), now()),
+    )
 }
 
 /// Handles the POST that requests destruction of a pool's members.

@@ -18,6 +18,7 @@ use http::Method;
 use muster_api::chaos::{self as api, FaultList, InjectRequest, PlanHashRequest};
 use muster_api::common::Success;
 use muster_api::members::DrainRequest;
+use muster_api::words::ReplicaRole;
 use muster_api::{Route, routes};
 use muster_chaos_plan::PlanError;
 use muster_kubeapi::kinds::{exact_time, parse_duration};
@@ -26,15 +27,14 @@ use muster_kubeapi::status::Status;
 use muster_leader::DayPlan;
 use muster_model::{
     AbortFaults, Added, Answer, Approval, ApproveGameDay, Command, Direction, DocumentHash, Drain,
-    DurationMs, Fault, FaultEndCause, FaultKind, FaultOptions, FaultOwner, FaultPhase, FaultSpec,
-    FaultTarget, Key, Kind, MemberName, Object, Rejection, ResumeChaos, Ruling, StartFault, StartGameDay,
-    StopGameDay, Verdict, kinds,
+    DurationMs, FaultKind, FaultOptions, FaultOwner, FaultSpec, FaultTarget, Key, Kind, MemberName, Object,
+    Rejection, ResumeChaos, Ruling, StartFault, StartGameDay, StopGameDay, Verdict, kinds,
 };
 use muster_proto::log::level_of;
+use muster_views::game_days::faults::shown;
+use muster_views::game_days::{plans, reports};
 
-use super::game_day_plans;
-use super::game_day_reports::reports;
-use super::replicas::{UNREACHABLE, all_replicas};
+use super::replicas::all_replicas;
 use crate::api::access::authz;
 use crate::api::http::call::{Call, check_level, parsed};
 use crate::api::http::respond::{self, Answered};
@@ -216,7 +216,7 @@ async fn target(call: &Call, text: &str) -> Result<FaultTarget, Status> {
         Some(name) => Ok(FaultTarget::Replica(name.into())),
         None if is_member => Ok(FaultTarget::Member(MemberName::new(text))),
         None if is_replica => Ok(FaultTarget::Replica(text.into())),
-        None => Err(refused("target", format!("there is no member or replica {text:?}"))),
+        None => Err(refused("target", format!("there is no member or hub replica {text:?}"))),
     }
 }
 
@@ -227,13 +227,17 @@ async fn keeps_quorum(call: &Call, name: &str) -> Result<(), Status> {
     all.retain(|replica| set.settled().any(|settled| settled.name == replica.name));
     let left = all
         .iter()
-        .filter(|replica| ![UNREACHABLE, "learner"].contains(&replica.role.as_str()) && replica.name != name)
+        .filter(|replica| {
+            ![ReplicaRole::Unreachable, ReplicaRole::Learner].contains(&replica.role) && replica.name != name
+        })
         .count();
     if left > all.len() / 2 {
         return Ok(());
     }
-    let why =
-        format!("{left} of {} replicas would be left, which is no quorum: wait for the others", all.len());
+    let why = format!(
+        "{left} of {} hub replicas would be left, which is no quorum: wait for the others",
+        all.len()
+    );
     Err(refused("target", why))
 }
 
@@ -262,7 +266,7 @@ async fn plan(call: &Call, name: &str) -> Answered {
     let planned = day_plan(call, name).await?;
     let state = call.api.hub.stale();
     let visible = authz::grants(call).visibility("list");
-    respond::answer(&routes::PLAN_GAME_DAY, &game_day_plans::shown(name, &planned, &state, &visible))
+    respond::answer(&routes::PLAN_GAME_DAY, &plans::shown(name, &planned, &state, &visible, now()))
 }
 
 async fn runs(call: &Call, name: &str) -> Answered {
@@ -271,7 +275,7 @@ async fn runs(call: &Call, name: &str) -> Answered {
     let Some(day) = state.get(&key).and_then(|object| object.game_day()) else {
         return Err(refusal::of_apply(&Rejection::NotFound(key)));
     };
-    respond::answer(&routes::GAME_DAY_RUNS, &reports(day, &authz::grants(call).visibility("list")))
+    respond::answer(&routes::GAME_DAY_RUNS, &reports::reports(day, &authz::grants(call).visibility("list")))
 }
 
 async fn day_plan(call: &Call, name: &str) -> Result<Result<DayPlan, PlanError>, Status> {
@@ -341,77 +345,4 @@ async fn fault_of(call: &Call, command: Command) -> Result<api::Fault, Status> {
         return Ok(shown(&object.key.name, fault));
     }
     Err(Status::internal("the command returned no fault"))
-}
-
-pub fn shown(id: &str, fault: &Fault) -> api::Fault {
-    let (active_since, end) = match &fault.phase {
-        FaultPhase::Pending => (None, None),
-        FaultPhase::Active { since } => (Some(*since), None),
-        FaultPhase::Reverted(end) => (end.active_since, Some(end)),
-    };
-    let cause = end.map(|end| match end.cause {
-        FaultEndCause::Expired => "Expired",
-        FaultEndCause::Aborted => "Aborted",
-        FaultEndCause::Host => "EndedByHost",
-    });
-    api::Fault {
-        id: id.to_owned(),
-        kind: fault.spec.kind.word().to_owned(),
-        target: fault.spec.target.name().to_owned(),
-        owner: fault.owner.text(),
-        expires_at: exact_time(fault.expires),
-        state: fault.state().to_owned(),
-        aborted_at: fault.aborted.map(exact_time),
-        active_at: active_since.map(exact_time),
-        reverted_at: end.map(|end| exact_time(end.confirmed.unwrap_or(end.at))),
-        confirmed: end.map(|end| end.confirmed.is_some()),
-        cause: cause.map(str::to_owned),
-        options: Some(fault.spec.options.text()).filter(|text| !text.is_empty()),
-        missed: end.is_some_and(|end| *end.missed).then_some(true),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use muster_kubeapi::kinds::fault_json;
-    use muster_model::{FaultEnd, Principal, TimeMs};
-
-    use super::*;
-
-    #[test]
-    fn an_answer_agrees_with_the_status_of_the_fault_object() {
-        let reverted = |cause, active_since, confirmed| {
-            FaultPhase::Reverted(FaultEnd {
-                at: TimeMs(3),
-                active_since,
-                cause,
-                confirmed,
-                missed: Added(cause == FaultEndCause::Host),
-            })
-        };
-        for phase in [
-            FaultPhase::Pending,
-            FaultPhase::Active { since: TimeMs(1) },
-            reverted(FaultEndCause::Expired, None, None),
-            reverted(FaultEndCause::Aborted, Some(TimeMs(1)), None),
-            reverted(FaultEndCause::Host, Some(TimeMs(1)), Some(TimeMs(4))),
-        ] {
-            let target = FaultTarget::Replica("a".into());
-            let options = FaultOptions { delay: DurationMs(5), ..FaultOptions::default() };
-            let fault = Fault {
-                spec: FaultSpec {
-                    kind: FaultKind::Delay,
-                    target,
-                    ttl: DurationMs(9),
-                    options: Added(options),
-                },
-                owner: FaultOwner::Principal(Principal::new("dana")),
-                expires: TimeMs(9),
-                aborted: Some(TimeMs(2)),
-                voters: 3,
-                phase,
-            };
-            assert_eq!(muster_api::to_json(&shown("f", &fault)), fault_json("f", &fault));
-        }
-    }
 }

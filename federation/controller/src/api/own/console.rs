@@ -4,16 +4,13 @@
 //! only describe ordinary requests.
 
 mod actions;
-mod attention;
 mod budgets;
+mod dry_run;
 mod fleet;
-mod headline;
 mod job;
 pub(in crate::api) mod listing;
 mod nodes;
 mod overview;
-mod requests;
-mod rows;
 mod search;
 mod services;
 mod submit;
@@ -23,8 +20,8 @@ use bytes::Bytes;
 use http::Method;
 use muster_kubeapi::access::Action;
 use muster_model::kinds::{BUDGET, CLUSTER, JOB};
+use muster_views::services::SERVICE;
 
-use super::service_routes::SERVICE;
 use crate::api::access::permit::Need;
 use crate::api::http::call::Call;
 use crate::api::http::proxy_out;

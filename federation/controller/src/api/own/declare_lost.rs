@@ -6,12 +6,13 @@ use muster_api::routes;
 use muster_kubeapi::status::{Reason, Status};
 use muster_model::{Attempt, Command, DeclareJobLost, Epoch, Key, MemberName, Rejection};
 use muster_proto::log::level_of;
+use muster_views::silence::attempts_on;
 
 use super::job_names;
 use crate::api::http::call::{Call, check_level};
 use crate::api::http::respond::{self, Answered};
 use crate::api::http::{query, refusal};
-use crate::api::objects::lost::{attempt_of, attempts_on};
+use crate::api::objects::lost::attempt_of;
 
 /// Ends the attempts of a member whose state is unknown. The answer counts them and the remaining ones.
 ///
@@ -44,7 +45,7 @@ pub async fn declare_job(call: &Call, namespace: &str, name: &str) -> Answered {
                 Reason::Conflict,
                 format!(
                     "{name} runs on no member; `muster why {}` shows its state",
-                    job_names::reference(&job)
+                    muster_views::names::reference(&job)
                 ),
             ),
             None => refusal::of_apply(&Rejection::NotFound(job)),

@@ -1,4 +1,4 @@
-//! Adds start estimates to the answers of `why`, `queue` and `plan`, and words them.
+//! Adds start estimates to the answers of `why`, `queue` and `plan`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,9 +7,11 @@ use muster_api::forecast::{Alternative, Estimate};
 use muster_api::jobs::Explanation;
 use muster_api::plan::JobPlan;
 use muster_api::queues::Queue;
+use muster_api::words::Verdict;
 use muster_core::State;
-use muster_forecast::estimate::{Forecast, Interval, Outlook, Snapshot, Start, Submission, Unknown};
-use muster_model::{DurationMs, JobPhase, Key, Object, TimeMs, kinds};
+use muster_forecast::estimate::{Forecast, Outlook, Snapshot, Submission, Unknown};
+use muster_model::{JobPhase, Key, Object, kinds};
+use muster_views::estimates::{unknown, worded};
 
 use crate::api::http::call::Call;
 use crate::api::items::forecasts::PATIENCE;
@@ -59,7 +61,8 @@ pub async fn in_queue(call: &Call, state: &State, mut queue: Queue) -> Queue {
 pub async fn in_plans(call: &Call, plans: &mut [(JobPlan, Submission)]) {
     // The plan of a job that starts now has a price already, which is not worth the copy of a large state.
     let is_small = is_small(&call.api.hub.stale());
-    let is_wanted = |plan: &JobPlan| plan.verdict == "wait" || plan.verdict == "now" && is_small;
+    let is_wanted =
+        |plan: &JobPlan| plan.verdict == Verdict::Wait || plan.verdict == Verdict::Now && is_small;
     let wanted: Vec<_> =
         plans.iter_mut().filter(|(plan, job)| is_wanted(plan) && !job.spec.is_held()).collect();
     if wanted.is_empty() {
@@ -80,12 +83,12 @@ pub async fn in_plans(call: &Call, plans: &mut [(JobPlan, Submission)]) {
         let queue =
             Key::local_queue(&job.key.namespace, plan.queue.as_ref().map_or("", |queue| &queue.local_queue));
         let interval = |start| forecasts.intervals.lock().around(&queue, start, now());
-        plan.estimate =
-            Some(worded(&outlook, interval)).filter(|it| plan.verdict == "wait" || it.end.is_some());
+        plan.estimate = Some(worded(&outlook, interval, now()))
+            .filter(|it| plan.verdict == Verdict::Wait || it.end.is_some());
         plan.sooner.extend(sooner.into_iter().map(|one| Alternative {
             change: one.change,
             cluster: one.start.member.to_string(),
-            estimate: worded(&Outlook::Starts(one.start), interval),
+            estimate: worded(&Outlook::Starts(one.start), interval, now()),
         }));
     }
 }
@@ -104,58 +107,5 @@ fn of_stored(call: &Call, forecast: Option<&Forecast>, object: &Object) -> Estim
         Some((forecast, job)) if job.queued_at <= forecast.knows_until => forecast.outlook(object.meta.uid),
         _ => Outlook::Unknown(Unknown::NotComputed),
     };
-    worded(&outlook, |start| call.api.forecasts.intervals.lock().show(object, start, now()))
-}
-
-fn worded(outlook: &Outlook, interval: impl Fn(TimeMs) -> Interval) -> Estimate {
-    match outlook {
-        Outlook::Starts(start) => of_start(start, interval(start.at)),
-        Outlook::LaterThan(time) => Estimate {
-            summary: format!("later than {} from now", time_until(*time)),
-            later_than: Some(time.to_string()),
-            ..Estimate::default()
-        },
-        Outlook::Unknown(reason) => unknown(*reason),
-    }
-}
-
-fn unknown(reason: Unknown) -> Estimate {
-    Estimate { summary: "unknown".to_owned(), unknown: Some(reason.to_string()), ..Estimate::default() }
-}
-
-fn of_start(start: &Start, interval: Interval) -> Estimate {
-    let Interval { earliest, latest, checked, hits } = interval;
-    let summary = match time_until(start.at).as_str() {
-        "0s" => "now".to_owned(),
-        wait => format!("in about {wait} (80%: {} to {})", time_until(earliest), time_until(latest)),
-    };
-    let end = start
-        .end
-        .map_or_else(|| "after the forecast".to_owned(), |end| format!("in about {}", time_until(end)));
-    let priced = start.cost.zip(start.basis);
-    Estimate {
-        summary,
-        start: Some(start.at.max(earliest).to_string()),
-        earliest: Some(earliest.to_string()),
-        latest: Some(latest.to_string()),
-        end: start.end.map(|end| end.to_string()),
-        cost: start.cost.map(|cost| cost.to_string()),
-        end_summary: priced.map(|(cost, basis)| format!("{end}, for {}, judging by {basis}", cost.dollars())),
-        checked,
-        hits,
-        ..Estimate::default()
-    }
-}
-
-/// Rounds the time until a moment, so that it does not look more exact than it is.
-fn time_until(time: TimeMs) -> String {
-    let ms = time.since(now()).0;
-    let unit = 1000
-        * match ms / 60_000 {
-            0..2 => 1,
-            2..120 => 60,
-            120..600 => 600,
-            600.. => 3600,
-        };
-    DurationMs(ms.saturating_add(unit / 2) / unit * unit).short()
+    worded(&outlook, |start| call.api.forecasts.intervals.lock().show(object, start, now()), now())
 }

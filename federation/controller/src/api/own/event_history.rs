@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use muster_api::history::{Event, EventList, EventsQuery};
 use muster_api::routes;
+use muster_api::words::EventType;
 use muster_core::State;
 use muster_kubeapi::access::Visibility;
 use muster_kubeapi::kinds::{StoredKind, parse_time, render};
@@ -136,7 +137,7 @@ fn shown(told: &Told) -> Event {
     Event {
         namespace: told.namespace.to_string(),
         object: format!("{kind}/{}", event.involved.name),
-        r#type: if event.severity == EventSeverity::Warning { "Warning" } else { "Normal" }.to_owned(),
+        r#type: if event.severity == EventSeverity::Warning { EventType::Warning } else { EventType::Normal },
         reason: event.reason.to_string(),
         message: event.message.to_string(),
         source: event.source.to_string(),

@@ -13,9 +13,10 @@ use muster_kubeapi::kinds::render;
 use muster_kubeapi::status::{Reason, Status};
 use muster_kubeapi::validate::names;
 use muster_model::{Command, Key, Kind, Precondition, Principal, PutMode, kinds, level};
+use muster_views::services::SERVICE;
 use serde_json::json;
 
-use super::service_routes::{self, SERVICE};
+use super::service_routes;
 use crate::api::access::{authn, authz};
 use crate::api::http::call::{Call, check_level, parsed};
 use crate::api::http::proxy_out;
@@ -45,7 +46,7 @@ pub async fn report(call: &Call, name: &str, body: &Bytes) -> Answered {
     let mut selections = service_routes::select(&state, state.list(&Kind::new(SERVICE), None, None));
     let is_awaited = |id: &str| report.services.get(id).is_some_and(|load| load.traffic.in_flight > 0);
     let awaited = selections.iter_mut().filter(|selection| is_awaited(&selection.route.id)).collect();
-    service_routes::explain(call, &state, awaited).await;
+    service_routes::explain(call, awaited).await;
     call.api.traffic.lock().put(name, report.services);
     let writes = call.api.traffic.lock().scale(&state, now());
     // The next report repeats a write that fails.

@@ -26,7 +26,7 @@ use muster_consensus::ReplicaId;
 use muster_core::{ChainHead, State};
 use muster_kubeapi::status::Status;
 
-pub use self::cost::cost;
+pub use self::cost::{cost, cost_report};
 use crate::api::http::call::{Call, read_body};
 use crate::api::http::respond::{self, Answered};
 use crate::api::http::{proxy_out, query, refusal};
@@ -109,7 +109,7 @@ fn compare(found: &mut ChainCheck, head: ChainHead) {
         let sequence = head.sequence;
         found
             .problems
-            .push(format!("record {sequence} has another hash than the state of the replica that asks"));
+            .push(format!("record {sequence} has another hash than the state of the hub replica that asks"));
     }
 }
 
@@ -153,7 +153,7 @@ async fn own_check(call: &Call, audit: u64, ledger: u64) -> Result<ReplicaCheck,
     let mut view = call.api.hub.view();
     let has_it =
         view.wait_for(|view| view.state.audit().sequence >= audit && view.state.ledger().sequence >= ledger);
-    let late = || refusal::unavailable("this replica has not applied as much; try again");
+    let late = || refusal::unavailable("this hub replica has not applied as much; try again");
     tokio::time::timeout(Duration::from_secs(10), has_it).await.map_err(|_| late())?.map_err(|_| late())?;
     call.api.hub.history().flush().await.map_err(|error| refused(&error))?;
     let history = call.api.hub.history().clone();

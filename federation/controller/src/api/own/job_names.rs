@@ -4,6 +4,7 @@ use muster_api::jobs::JobQuery;
 use muster_core::State;
 use muster_kubeapi::status::Status;
 use muster_model::{Key, kinds, mutant};
+use muster_views::names::{reference, work_kind};
 
 use crate::api::http::call::Call;
 use crate::api::http::query;
@@ -20,18 +21,6 @@ pub fn named(call: &Call, state: &State, namespace: &str, name: &str) -> Result<
     Ok(Key::new(work_kind(&given)?, namespace, name))
 }
 
-/// Returns the model's name for a kind of job, such as `JobSet`.
-///
-/// # Errors
-/// 400 for an unknown kind.
-pub fn work_kind(given: &str) -> Result<&'static str, Status> {
-    let found = kinds::WORK.into_iter().find(|(.., kind)| kind.eq_ignore_ascii_case(given));
-    found.map(|(kind, ..)| kind).ok_or_else(|| {
-        let known = kinds::WORK.map(|(.., kind)| kind).join(", ");
-        Status::bad_request(format!("kind: {given:?} is not a kind of job; use one of {known}"))
-    })
-}
-
 /// Returns a warning if the query names no kind, and so could have meant another job.
 pub fn ambiguity(call: &Call, state: &State, job: &Key) -> Result<Option<String>, Status> {
     if query::of::<JobQuery>(call)?.kind.is_some() {
@@ -41,11 +30,6 @@ pub fn ambiguity(call: &Call, state: &State, job: &Key) -> Result<Option<String>
     let others: Vec<String> = others.map(|other| reference(&other)).collect();
     Ok((!others.is_empty())
         .then(|| format!("this is {}; the name also fits {}", reference(job), others.join(", "))))
-}
-
-/// Returns `KIND/NAME`, as the verbs take it.
-pub fn reference(job: &Key) -> String {
-    format!("{}/{}", job.work().unwrap_or_default().1.to_lowercase(), job.name)
 }
 
 fn stored(state: &State, namespace: &str, name: &str) -> impl Iterator<Item = Key> {

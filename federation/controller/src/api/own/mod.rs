@@ -9,20 +9,15 @@ pub mod datasets;
 pub mod declare_lost;
 pub mod estimates;
 pub mod event_history;
-pub mod evidence;
 pub mod files;
 pub mod fleet;
-pub mod game_day_plans;
-pub mod game_day_reports;
 pub mod gateways;
-pub mod gpu_counts;
 pub mod gpu_use;
 pub mod history;
 pub mod idle;
 pub mod job_names;
 pub mod models;
 pub mod needs;
-pub mod other_teams;
 pub mod past;
 pub mod plans;
 pub mod prices;
@@ -35,3 +30,13 @@ pub mod service_routes;
 pub mod terraform;
 pub mod upgrades;
 pub mod verbs;
+
+use muster_views::Viewer;
+
+use crate::api::access::authz;
+use crate::api::http::call::Call;
+
+/// Returns the request's user as the reader of explanations about a namespace, which may be empty.
+fn viewer(call: &Call, own_namespace: &str) -> Viewer {
+    Viewer::new(authz::grants(call).visibility("list"), own_namespace)
+}

@@ -1,7 +1,5 @@
 //! The routes of models. They are the only way to change one, and moving an alias has a right of its own.
 
-mod views;
-
 use http::Method;
 use muster_api::common::{NamespaceQuery, Success};
 use muster_api::models::{AliasRequest, ModelList, RegisterRequest};
@@ -10,6 +8,7 @@ use muster_kubeapi::access::Action;
 use muster_kubeapi::status::Status;
 use muster_kubeapi::validate::names;
 use muster_model::{Key, ModelStep, MoveAlias, Rejection, kinds};
+use muster_views::models as views;
 
 use super::console::listing;
 use super::files::outputs;
@@ -84,7 +83,7 @@ async fn list(call: &Call) -> Answered {
     let query: NamespaceQuery = query::of(call)?;
     let state = call.newest().await?;
     let visible = listing::visibility(call).within(query.namespace.as_deref());
-    let models = listing::listed(&state, &visible, kinds::MODEL);
+    let models = muster_views::listing::listed(&state, &visible, kinds::MODEL);
     let items = models.filter_map(|object| Some(views::summary(&object.key, object.model()?))).collect();
     respond::answer(&routes::MODELS, &ModelList { items })
 }

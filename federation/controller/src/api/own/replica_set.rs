@@ -102,7 +102,7 @@ async fn own_backlog(call: &Call) -> Answered {
     // The read proves that this replica and the leader hear each other.
     let state = call.newest().await?;
     if call.api.hub.status().borrow().replica.abstains {
-        return Err(refusal::unavailable("this replica has not caught up; try again"));
+        return Err(refusal::unavailable("this hub replica has not caught up; try again"));
     }
     respond::answer(&routes::REPLICA_BACKLOG, &backlog(&call.api.uploads.store, &state))
 }
@@ -132,8 +132,9 @@ pub async fn join(api: &Api, body: &[u8]) -> Answered {
 
 fn files_for(own: &ControllerConfig, set: &ReplicaSet) -> Result<ReplicaFiles, Status> {
     let read = |path| {
-        let unreadable =
-            |error| refusal::unavailable(&format!("this replica cannot read its keys: {error}; try again"));
+        let unreadable = |error| {
+            refusal::unavailable(&format!("this hub replica cannot read its keys: {error}; try again"))
+        };
         std::fs::read_to_string(path).map_err(unreadable)
     };
     let config = ControllerConfig {
@@ -193,7 +194,7 @@ impl Edit<'_> {
             if !request.force {
                 self.check_agents(id, None)?;
                 if survey.has_last_history(id) {
-                    return Err(self.refuse("no other replica has the whole history; wait until one has fetched it, or give --force"));
+                    return Err(self.refuse("no other hub replica has the whole history; wait until one has fetched it, or give --force"));
                 }
             }
         }
@@ -216,7 +217,7 @@ impl Edit<'_> {
             self.check_agents(new.id, Some(new.since_ms))?;
             if !survey(&self.call.api.uploads.store).await.can_spare(new.id) {
                 return Err(self.refuse(
-                    "the hub has no quorum while it restarts; start or add other replicas, or give --force",
+                    "the hub has no quorum while it restarts; start or add other hub replicas, or give --force",
                 ));
             }
         }
@@ -248,7 +249,7 @@ impl Edit<'_> {
     }
 
     fn find(&self) -> Result<&ReplicaRecord, Status> {
-        let why = format!("name: there is no replica {:?}; `muster replicas` lists them", self.name);
+        let why = format!("name: there is no hub replica {:?}; `muster replicas` lists them", self.name);
         self.set.named(&self.name).ok_or_else(|| Status::new(Reason::NotFound, why))
     }
 
@@ -288,7 +289,7 @@ impl Edit<'_> {
         if self.state.running_day().is_some()
             || faults.any(|fault| matches!(fault.spec.target, FaultTarget::Replica(_)))
         {
-            return Err(self.refuse("a game day or a fault of a replica relies on the present quorum; wait, or use `muster chaos abort`"));
+            return Err(self.refuse("a game day or a fault of a hub replica relies on the present quorum; wait, or use `muster chaos abort`"));
         }
         Ok(())
     }
@@ -306,7 +307,7 @@ impl Edit<'_> {
             {
                 let cause = if has_session { "is too old to learn addresses" } else { "is out of contact" };
                 return Err(self.refuse(&format!(
-                    "the agent of {member} {cause}, and would know no replica; run a current agent there, \
+                    "the agent of {member} {cause}, and would know no hub replica; run a current agent there, \
                      or give --force and restart it with --hub"
                 )));
             }
@@ -326,7 +327,7 @@ impl Edit<'_> {
     }
 
     fn refuse(&self, why: &str) -> Status {
-        Status::new(Reason::Conflict, format!("replica {}: {why}", self.name))
+        Status::new(Reason::Conflict, format!("hub replica {}: {why}", self.name))
     }
 }
 

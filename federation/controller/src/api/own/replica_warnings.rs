@@ -41,8 +41,8 @@ fn of_store(store: &Store) -> Vec<String> {
     for (key, contents, finding) in unreadable.iter().take(TREES_NAMED_MAX) {
         let namespace = &key.namespace;
         let (cause, first_step) = match finding {
-            Finding::Lost => ("a pack is lost on all replicas", "send the files again"),
-            _ => ("no replica that answers has all packs", "start the other replicas"),
+            Finding::Lost => ("a pack is lost on all hub replicas", "send the files again"),
+            _ => ("no hub replica that answers has all packs", "start the other hub replicas"),
         };
         warnings.push(format!(
             "{contents} in {namespace} cannot be read, because {cause}; {first_step}, or see `muster store -n {namespace}`"
@@ -59,7 +59,7 @@ fn of_store(store: &Store) -> Vec<String> {
 fn of_disk(used_mib: u64, free_mib: u64) -> Option<String> {
     let percent = (free_mib * 100).checked_div(used_mib + free_mib)?;
     (percent < FREE_PERCENT_MIN || free_mib < FREE_MIB_MIN).then(|| {
-        format!("its disk has only {free_mib} MiB free ({percent} %), and a replica stops when it is full; free space or enlarge the disk")
+        format!("its disk has only {free_mib} MiB free ({percent} %), and a hub replica stops when it is full; free space or enlarge the disk")
     })
 }
 

@@ -2,27 +2,25 @@
 
 use muster_api::replicas::{OwnReplica, Replica, ReplicaList};
 use muster_api::routes;
+use muster_api::words::ReplicaRole;
 use muster_consensus::{ReplicaId, Role};
 
 use crate::api::http::call::Call;
 use crate::clock::now;
 use crate::upkeep::replica_changes::describe_change;
 
-/// The role of a replica that does not answer.
-pub const UNREACHABLE: &str = "unreachable";
-
 pub(super) fn own_replica(call: &Call) -> OwnReplica {
     let status = call.api.hub.status().borrow().clone();
     let view = call.api.hub.view().borrow().clone();
     let role = match status.replica.role {
-        _ if status.replica.abstains => "learner",
-        Role::Leader => "leader",
-        Role::Follower | Role::Candidate => "follower",
-        Role::Learner => "learner",
+        _ if status.replica.abstains => ReplicaRole::Learner,
+        Role::Leader => ReplicaRole::Leader,
+        Role::Follower | Role::Candidate => ReplicaRole::Follower,
+        Role::Learner => ReplicaRole::Learner,
     };
     let replica = Replica {
         name: call.api.name_of(call.api.hub.id()),
-        role: role.to_owned(),
+        role,
         applied: Some(view.applied),
         committed: Some(status.replica.committed),
         digest: Some(format!("{:032x}", view.state.digest())),
@@ -68,7 +66,7 @@ async fn other_replica(call: &Call, id: ReplicaId) -> OwnReplica {
         Some(status) if !status.replica.name.is_empty() => status,
         _ => {
             let replica =
-                Replica { name: call.api.name_of(id), role: UNREACHABLE.to_owned(), ..Replica::default() };
+                Replica { name: call.api.name_of(id), role: ReplicaRole::Unreachable, ..Replica::default() };
             OwnReplica { replica, ..OwnReplica::default() }
         }
     }

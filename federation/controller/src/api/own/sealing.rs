@@ -13,6 +13,7 @@ use muster_api::keys::{
     Authorities, ReplicaIdentity, ReplicaKeys, RotateAuthority, RotateSecrets, RotationStep, SealingKeys,
 };
 use muster_api::routes;
+use muster_api::words::RotationPhase;
 use muster_kubeapi::status::Status;
 use muster_model::{Answer, Principal};
 use serde::Deserialize;
@@ -112,7 +113,7 @@ async fn rotate_secrets(call: &Call, body: &[u8]) -> Answered {
     let newest = known.last().copied().filter(|id| *id != current);
     let to = to.or(newest).ok_or_else(|| {
         Status::bad_request(
-            "to: the key file holds no newer key; add one with `muster secrets add-key --file FILE`, on every replica",
+            "to: the key file holds no newer key; add one with `muster secrets add-key --file FILE`, on every hub replica",
         )
     })?;
     for ReplicaKeys { name, keys } in keys_of_replicas(call).await {
@@ -121,7 +122,9 @@ async fn rotate_secrets(call: &Call, body: &[u8]) -> Answered {
             Some(_) => "does not have it in its key file",
             None => "could not be asked",
         };
-        return Err(Status::bad_request(format!("to: key {to}: replica {name} {why}; nothing was changed")));
+        return Err(Status::bad_request(format!(
+            "to: key {to}: hub replica {name} {why}; nothing was changed"
+        )));
     }
     match call.propose(choose(&state, to, call.user.principal()), false).await? {
         Answer::Rejected(rejection) => Err(refusal::of_apply(&rejection)),
@@ -144,13 +147,12 @@ async fn authority(call: &Call) -> Result<Authorities, Status> {
     })
 }
 
-fn phase_word(phase: Phase) -> String {
-    let word = match phase {
-        Phase::Stable => "stable",
-        Phase::Distributing => "distributing",
-        Phase::Issuing => "issuing",
-    };
-    word.to_owned()
+fn phase_word(phase: Phase) -> RotationPhase {
+    match phase {
+        Phase::Stable => RotationPhase::Stable,
+        Phase::Distributing => RotationPhase::Distributing,
+        Phase::Issuing => RotationPhase::Issuing,
+    }
 }
 
 async fn rotate_authority(call: &Call, body: &[u8]) -> Answered {

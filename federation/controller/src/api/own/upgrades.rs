@@ -29,7 +29,7 @@ pub async fn finish(call: &Call) -> Result<Upgrade, Status> {
     let hub = &call.api.hub;
     let agreed = agreed_level(hub).await.ok_or_else(|| {
         refusal::unavailable(
-            "a replica does not answer, and may run an older version; `muster replicas` shows which: start it, then try again",
+            "a hub replica does not answer, and may run an older version; `muster replicas` shows which: start it, then try again",
         )
     })?;
     if agreed.level > hub.stale().feature_level() {

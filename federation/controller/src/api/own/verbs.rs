@@ -19,7 +19,6 @@ use super::files::{self, FilesVerb, outputs, usage};
 use super::gpu_use::{self, UseVerb};
 use super::idle::{self, IdleVerb};
 use super::models::{self, ModelVerb};
-use super::other_teams::hide_others;
 use super::replica_set::{self, SetVerb};
 use super::replicas::{all_replicas, own_replica};
 use super::{
@@ -223,19 +222,15 @@ pub async fn answer(call: &Call, verb: Verb, body: Bytes) -> Answered {
     match verb {
         Verb::Batch => unreachable!("the router serves batches itself"),
         Verb::OpenApi => Ok(respond::json_bytes(routes::OPENAPI.status, OPENAPI.clone())),
-        Verb::Review(namespace) => {
-            hide_others(call, &namespace, plans::review(call, &namespace, &body).await?).await
-        }
-        Verb::Why(namespace, name) => {
-            hide_others(call, &namespace, plans::why(call, &namespace, &name).await?).await
-        }
+        Verb::Review(namespace) => plans::review(call, &namespace, &body).await,
+        Verb::Why(namespace, name) => plans::why(call, &namespace, &name).await,
         Verb::Files(verb) => Box::pin(files::answer_user(call, &verb, body)).await,
         Verb::StoreUse(namespace) => Box::pin(usage::list(call, &namespace)).await,
         Verb::Outputs(namespace, name) => Box::pin(outputs::list(call, &namespace, &name)).await,
         Verb::Import(namespace) => Box::pin(imports::import(call, &namespace, &body)).await,
         Verb::Prefetch(namespace, name) => Box::pin(datasets::prefetch(call, &namespace, &name, &body)).await,
         Verb::Models(verb) => Box::pin(models::answer(call, verb, &body)).await,
-        Verb::BurstWhy(name) => hide_others(call, "", burst::why(call, &name).await?).await,
+        Verb::BurstWhy(name) => burst::why(call, &name).await,
         Verb::BurstDestroy(name) => burst::destroy(call, &name, &body).await,
         Verb::BurstResume(name) => burst::resume(call, &name).await,
         Verb::Chaos(verb) => Box::pin(chaos::answer(call, verb, &body)).await,
@@ -257,11 +252,11 @@ pub async fn answer(call: &Call, verb: Verb, body: Bytes) -> Answered {
         Verb::DeclareJobLost(namespace, name) => declare_lost::declare_job(call, &namespace, &name).await,
         Verb::GatewayReport(name) => Box::pin(gateways::report(call, &name, &body)).await,
         Verb::GatewayCallers(_) => Box::pin(gateways::review(call, &body)).await,
-        Verb::Queue => hide_others(call, "", fleet::queue(call).await?).await,
+        Verb::Queue => fleet::queue(call).await,
         Verb::Quotas => queues::trees(call).await,
         Verb::Top => fleet::top(call).await,
         Verb::JobCounts => fleet::job_counts(call).await,
-        Verb::PriceReview => hide_others(call, "", crate::api::own::prices::review(call, &body).await?).await,
+        Verb::PriceReview => crate::api::own::prices::review(call, &body).await,
         Verb::Cost => history::cost(call).await,
         Verb::Past => Box::pin(super::past::answer(call)).await,
         Verb::Events => event_history::events(call).await,

@@ -7,4 +7,4 @@ pub mod logs;
 pub mod lookup;
 pub mod nodes;
 pub mod serve;
-mod writes;
+pub mod writes;

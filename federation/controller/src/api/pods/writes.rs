@@ -6,9 +6,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::header::{ACCEPT, CONTENT_TYPE, WARNING};
 use http::{HeaderName, HeaderValue, StatusCode};
+use muster_admission::metadata;
 use muster_kubeapi::document::{self, Encoding};
 use muster_kubeapi::kinds::CREATED_BY;
-use muster_kubeapi::negotiate::{self, Endpoint};
+use muster_kubeapi::negotiate::{self, Endpoint, Shape};
 use muster_kubeapi::options::Options;
 use muster_kubeapi::path::Request;
 use muster_kubeapi::resource::Verb;
@@ -23,7 +24,8 @@ use crate::api::http::call::Call;
 use crate::api::http::respond::{self, Answered, Wanted};
 use crate::api::http::{proxy_out, refusal};
 use crate::api::items::item::Templates;
-use crate::api::objects::{admission, apply, delete, write};
+use crate::api::objects::reply::Reply;
+use crate::api::objects::{apply, delete, write};
 use crate::members::MirroredPod;
 
 /// Stored Pods, finished ones included. The leader keeps all of them in memory.
@@ -52,23 +54,67 @@ pub async fn answer(call: &Call, request: &Request, body: &Bytes) -> Answered {
             let item = Templates::new(&call.api.hub).item(Arc::clone(pod));
             return respond::object(request.resource, &wanted, StatusCode::OK, &item);
         }
-        let advice = "it can be deleted but not changed, so change its job instead";
-        return Err(Status::new(Reason::MethodNotAllowed, format!("{}; {advice}", belongs(pod))));
+        return Err(belongs_to_job(pod));
     }
-    let (head, written) =
-        store(&with_json(call, ACCEPT), request, body, before.as_deref()).await?.into_parts();
-    let written = axum::body::to_bytes(written, usize::MAX)
+    if request.verb == Verb::Delete {
+        return delete_stored(call, request, body, &wanted, before).await;
+    }
+    let reply = store(call, request, body, before.as_deref()).await?;
+    let written = respond::parsed(reply.item(call, request, Shape::Full)?.render().as_bytes())?;
+    let pod = shown(call, request, written, before).await;
+    Ok(respond::with_warnings(
+        respond::finish(&wanted, reply.code, pod.to_string().into_bytes())?,
+        &reply.warnings,
+    ))
+}
+
+/// Creates or changes a Pod at this replica, which must lead.
+///
+/// # Errors
+/// Those of [`answer`].
+pub async fn change(call: &Call, request: &Request, body: &Bytes) -> Result<Reply, Status> {
+    settled(call).await?;
+    match listed(call, request, request.name.as_deref().unwrap_or_default()) {
+        Some(pod) if pod.stored.is_none() => Err(belongs_to_job(&pod)),
+        before => store(call, request, body, before.as_deref()).await,
+    }
+}
+
+fn belongs_to_job(pod: &MirroredPod) -> Status {
+    let advice = "it can be deleted but not changed, so change its job instead";
+    Status::new(Reason::MethodNotAllowed, format!("{}; {advice}", belongs(pod)))
+}
+
+async fn delete_stored(
+    call: &Call,
+    request: &Request,
+    body: &Bytes,
+    wanted: &Wanted,
+    before: Option<Arc<MirroredPod>>,
+) -> Answered {
+    let mut options = delete_options(call, request, body)?;
+    let version = &mut options.preconditions.resource_version;
+    *version = version.map(|given| revision(request, &given.to_string(), before.as_deref())).transpose()?;
+    let translated = Request { options, ..request.clone() };
+    let (head, deleted) =
+        delete::one(&with_json(call, ACCEPT), &translated, &Bytes::new()).await?.into_parts();
+    let deleted = axum::body::to_bytes(deleted, usize::MAX)
         .await
         .map_err(|error| Status::internal(&error.to_string()))?;
-    let pod = shown(call, request, respond::parsed(&written)?, before).await;
-    let mut response = respond::finish(&wanted, head.status, pod.to_string().into_bytes())?;
+    let pod = shown(call, request, respond::parsed(&deleted)?, before).await;
+    let mut response = respond::finish(wanted, head.status, pod.to_string().into_bytes())?;
     response
         .headers_mut()
         .extend(head.headers.get_all(WARNING).iter().map(|warning| (WARNING, warning.clone())));
     Ok(response)
 }
 
-async fn store(call: &Call, request: &Request, body: &Bytes, before: Option<&MirroredPod>) -> Answered {
+async fn store(
+    call: &Call,
+    request: &Request,
+    body: &Bytes,
+    before: Option<&MirroredPod>,
+) -> Result<Reply, Status> {
     match request.verb {
         Verb::Create => {
             let complete = |pod: &mut Value| {
@@ -80,22 +126,16 @@ async fn store(call: &Call, request: &Request, body: &Bytes, before: Option<&Mir
         Verb::Update => {
             let mut decoded = write::decoded(call, request, body)?;
             translate_object(request, &mut decoded.object, before)?;
-            let response =
+            let reply =
                 write::update(&with_json(call, CONTENT_TYPE), request, &decoded.object.to_string().into())
                     .await?;
-            Ok(respond::with_warnings(response, &decoded.warnings))
+            Ok(reply.after(decoded.warnings))
         }
         Verb::Patch if apply::is_asked(call, request) => {
             let body = translated_patch(request, body, before)?;
-            Box::pin(apply::answer(call, request, &body, |pod| check_new(call, request, pod))).await
+            Box::pin(apply::apply(call, request, &body, |pod| check_new(call, request, pod))).await
         }
-        Verb::Patch => write::patch(call, request, &translated_patch(request, body, before)?).await,
-        _ => {
-            let mut options = delete_options(call, request, body)?;
-            let version = &mut options.preconditions.resource_version;
-            *version = version.map(|given| revision(request, &given.to_string(), before)).transpose()?;
-            delete::one(call, &Request { options, ..request.clone() }, &Bytes::new()).await
-        }
+        _ => write::patch(call, request, &translated_patch(request, body, before)?).await,
     }
 }
 
@@ -116,7 +156,7 @@ async fn shown(
     // The write is committed, so a change of leader must not turn it into an error.
     let is_listed =
         !request.options.dry_run && caught_up(call, call.api.hub.stale().revision()).await.is_ok();
-    let now = listed(call, request, admission::name_of(&written)).filter(|_| is_listed);
+    let now = listed(call, request, metadata::name_of(&written)).filter(|_| is_listed);
     if let Some(now) = now.filter(|now| written["metadata"]["uid"] == now.holder.to_string()) {
         return render(now);
     }
@@ -146,7 +186,7 @@ fn mark_kubectl_run(request: &Request, pod: &mut Value) {
 }
 
 fn check_new(call: &Call, request: &Request, pod: &Value) -> Result<(), Status> {
-    let name = admission::name_of(pod);
+    let name = metadata::name_of(pod);
     if let Some(mirror) = listed(call, request, name).filter(|pod| pod.stored.is_none()) {
         let taken = Status::already_exists(request.resource, name);
         return Err(Status {

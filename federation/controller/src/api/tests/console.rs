@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use muster_kubeapi::access::{Identity, MASTERS, Policy};
 use muster_proto::log::FEATURE_LEVEL;
 use serde_json::{Value, json};
 
 use super::identity::by;
 use super::world::{World, job};
+use crate::api::items::shared::Shared;
 use crate::upkeep::upgrade::raise_to;
 
 const JOBS: &str = "/apis/batch/v1/namespaces/default/jobs";
@@ -80,12 +82,23 @@ async fn a_user_gets_no_rows_of_another_namespace() {
     }
 }
 
+#[tokio::test]
+async fn only_viewers_with_equal_rights_share_a_result() {
+    let shared = Shared::new(Duration::MAX);
+    for (user, group, scanned_by) in
+        [("ada", MASTERS, "ada"), ("bo", MASTERS, "ada"), ("dana", "vision", "dana")]
+    {
+        let identity = Identity { name: user.to_owned(), groups: vec![group.to_owned()] };
+        let visible = Policy::default().grants(&identity).visibility("list");
+        assert_eq!(shared.get(&visible, "jobs", async { Ok(user) }).await.unwrap(), scanned_by);
+    }
+}
+
 #[cfg(debug_assertions)]
 #[test]
 fn mutants_that_show_other_teams_rows_are_caught() {
-    let test: fn() = a_user_gets_no_rows_of_another_namespace;
     muster_model::mutants::assert_each_is_caught(&[
-        ("scans_shared_between_teams", test),
-        ("rows_of_other_teams", test),
+        ("scans_shared_between_teams", only_viewers_with_equal_rights_share_a_result),
+        ("rows_of_other_teams", a_user_gets_no_rows_of_another_namespace),
     ]);
 }

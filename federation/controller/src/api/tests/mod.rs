@@ -36,6 +36,7 @@ mod store_upkeep;
 mod storms;
 mod travelling;
 mod upgrades;
+mod verdicts;
 mod watches;
 mod world;
 mod writes;

@@ -156,16 +156,18 @@ async fn a_policy_that_denies_everything_can_be_removed() {
 #[tokio::test]
 async fn a_wrong_policy_is_refused_with_its_field() {
     let world = upgraded().await;
-    for (policy, cause) in [
-        (
-            policy("pods", "objet.a"),
-            "spec.validations[0].expression: Invalid value: \"objet.a\": compilation failed",
-        ),
-        (policy("pods/exec", "true"), "spec.matchConstraints.resourceRules[0].resources[0]: Invalid value"),
-    ] {
-        let refused = world.ask("POST", POLICIES, policy.to_string()).await;
-        assert!(refused.code == 422 && refused.text("/message").contains(cause), "{refused:?}");
-    }
+    let refused = world.ask("POST", POLICIES, policy("pods", "objet.a").to_string()).await;
+    let cause = "spec.validations[0].expression: Invalid value: \"objet.a\": compilation failed";
+    assert!(refused.code == 422 && refused.text("/message").contains(cause), "{refused:?}");
+}
+
+#[tokio::test]
+async fn a_policy_for_a_subresource_is_stored_with_a_warning() {
+    let world = upgraded().await;
+    let stored = world.ask("POST", POLICIES, policy("pods/exec", "true").to_string()).await;
+    assert_eq!(stored.code, 201, "{stored:?}");
+    let warning = stored.headers["warning"].to_str().unwrap();
+    assert!(warning.contains("resourceRules[0].resources[0] has no effect"), "{warning}");
 }
 
 #[tokio::test]

@@ -8,6 +8,7 @@ use super::pods::PODS;
 use super::world::{Answer, World, config_map, job};
 
 const JOBS: &str = "/apis/batch/v1/namespaces/default/jobs";
+const WORKLOADS: &str = "/apis/kueue.x-k8s.io/v1beta2/namespaces/default/workloads";
 const QUEUE: &str = "kueue.x-k8s.io/queue-name";
 
 /// Returns a hub with the ClusterQueue `team`, and a LocalQueue of this name for it.
@@ -89,6 +90,9 @@ async fn a_minimum_without_effect_gets_a_warning() {
         let warnings = warnings(&created);
         let reason = warnings.split_once("job-min-parallelism] has no effect: ").map(|(_, reason)| reason);
         assert_eq!(reason.and_then(|reason| reason.split([';', ',']).next()), warning, "{name}");
+        let workload = world.get(&format!("{WORKLOADS}/job-{name}")).await.json();
+        let shown = workload["spec"]["podSets"][0]["minCount"].as_u64();
+        assert_eq!(shown, (name == "elastic").then_some(2), "{name}");
     }
 }
 

@@ -4,12 +4,11 @@ use std::sync::Arc;
 
 use muster_api::job_table::JobRow;
 use muster_model::{Key, Object};
+use muster_views::console::roster::Roster;
 use serde_json::json;
 
 use super::world::{World, job};
 use crate::api::items::encoded_rows::EncodedRows;
-use crate::api::items::roster::Roster;
-use crate::api::own::console::listing::brief;
 
 fn jobs_of(namespace: &str) -> String {
     format!("/apis/batch/v1/namespaces/{namespace}/jobs")
@@ -38,8 +37,8 @@ async fn an_updated_roster_equals_a_new_one() {
             _ => drop(world.ask("POST", &jobs_of(namespace), job(&name)).await),
         }
         if step % 7 == 0 {
-            let updated = Roster::new(world.hub.linearizable().await.unwrap(), roster.take(), brief);
-            let new = Roster::new(updated.state.clone(), None, brief);
+            let updated = Roster::new(world.hub.linearizable().await.unwrap(), roster.take());
+            let new = Roster::new(updated.state.clone(), None);
             assert_eq!(updated.objects(), new.objects(), "step {step}");
             roster = Some(Arc::new(updated));
         }

@@ -94,6 +94,7 @@ fn hello(number: usize) -> ToHub {
         node_labels: muster_model::NodeLabels::default(),
         trouble: "".into(),
         data_refusal: "".into(),
+        capabilities: muster_model::Added::default(),
         file_support: muster_model::FileSupport::default(),
         notices: muster_model::Notices::default(),
     };

@@ -162,7 +162,9 @@ impl World {
             copy: self.folder.path().join("authorities"),
             cluster_id: 7,
         };
-        tokio::spawn(refresh.run(self.cancel.clone()));
+        let refresh = Arc::new(refresh);
+        tokio::spawn(Arc::clone(&refresh).run(self.cancel.clone()));
+        self.hub.spawn_duty(&self.cancel, move |_| Arc::clone(&refresh).lead());
     }
 
     /// Returns the path of the sealing key file.

@@ -19,6 +19,7 @@ use muster_api::routes;
 use muster_api::users::{
     self as api, CredentialList, IssueRequest, IssuedCredential, Login, RenewRequest, UserRequest,
 };
+use muster_api::words::{CredentialStatus, CredentialType};
 use muster_kubeapi::access::{
     AUTHENTICATED, Action, Credential, CredentialForm, DISABLED_USERS, Identity, MASTERS, OidcProvider,
     disabled_key,
@@ -175,20 +176,20 @@ async fn list(call: &Call) -> Result<CredentialList, Status> {
         let credential = Credential::read(record)?;
         let Identity { name, groups } = &credential.identity;
         let status = match credential.check(now(), |key| state.get(key).map(AsRef::as_ref)) {
-            Err(_) => "expired",
-            Ok(()) if state.get(&disabled_key(name)).is_some() => "disabled",
-            Ok(()) => "valid",
+            Err(_) => CredentialStatus::Expired,
+            Ok(()) if state.get(&disabled_key(name)).is_some() => CredentialStatus::Disabled,
+            Ok(()) => CredentialStatus::Valid,
         };
         let form = match credential.form {
-            CredentialForm::Token => "token",
-            CredentialForm::Certificate => "certificate",
+            CredentialForm::Token => CredentialType::Token,
+            CredentialForm::Certificate => CredentialType::Certificate,
         };
         Some(api::Credential {
             id: record.key.name.to_string(),
             user: name.clone(),
             groups: groups.clone(),
-            r#type: form.to_owned(),
-            status: status.to_owned(),
+            r#type: form,
+            status,
             created_at: record.meta.created.to_string(),
             expires_at: credential.expires_ms.map(|ms| TimeMs(ms).to_string()),
         })

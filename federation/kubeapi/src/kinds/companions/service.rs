@@ -65,7 +65,9 @@ pub(crate) static KIND: StoredKind = StoredKind {
         quirks: Quirks { is_created_by_put: true, pod_selector, strict_rules, ..Quirks::NONE },
         ..NAMESPACED
     },
-    read: |object| Ok(Reading { spec: Spec::Opaque, warnings: Vec::from_iter(warning(&object["spec"])) }),
+    read: |object| {
+        Ok(Reading { spec: Spec::Opaque, warnings: Vec::from_iter(warning(&object["spec"]).map(Into::into)) })
+    },
     show: |_, _, _| {},
     cells,
 };

@@ -23,7 +23,7 @@ use crate::kinds::stored::admit::read_template;
 use crate::kinds::stored::kind::StoredKind;
 use crate::kinds::stored::opaque::{NAMESPACED, opaque};
 use crate::kinds::template;
-use crate::quirks::{JobTemplate, Quirks};
+use crate::quirks::{ChildJob, Quirks};
 use crate::resource::{Resource, Subresource, Verb};
 
 const TEMPLATE: &str = "spec.template";
@@ -50,10 +50,9 @@ pub static KIND: StoredKind = StoredKind {
         quirks: Quirks {
             stores_status: true,
             has_pod_templates: true,
-            job_template: Some(JobTemplate {
-                kind: kinds::POD,
-                field: Some(TEMPLATE),
-                manifest: children::any_replica,
+            child_jobs: Some(|deployment| {
+                let manifest = children::any_replica(deployment);
+                vec![ChildJob { kind: kinds::POD, field: Some(TEMPLATE), manifest }]
             }),
             ..Quirks::NONE
         },

@@ -28,7 +28,7 @@ pub(super) fn validate(object: &Value, old: Option<&Value>) -> Vec<FieldError> {
     rules.forbid_if(
         deadline.is_set(),
         &deadline,
-        "a replica runs until it is replaced; use a Job for a time limit",
+        "a serving replica runs until it is replaced; use a Job for a time limit",
     );
     rules.0
 }

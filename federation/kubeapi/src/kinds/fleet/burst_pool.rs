@@ -166,7 +166,7 @@ fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
     if !errors.is_empty() {
         return Err(errors);
     }
-    let warnings = Vec::from_iter(power_off_warning(&pool).map(str::to_owned));
+    let warnings = Vec::from_iter(power_off_warning(&pool).map(|text| text.to_owned().into()));
     Ok(Reading { spec: Spec::BurstPool(Arc::new(pool)), warnings })
 }
 

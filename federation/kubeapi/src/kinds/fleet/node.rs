@@ -18,7 +18,7 @@ const COLUMNS: &[Column] = &[
     AGE,
     text("Version", "Of its kubelet, or of the agent that stands for one."),
     text("Cluster", "The member that it belongs to."),
-    text("GPUs", "Allocatable GPUs and their model."),
+    text("GPUs", "Allocatable GPUs and their type."),
     wide("Internal-IP", "Its address in its cluster."),
     wide("OS-Image", "Its operating system."),
     wide("Kernel-Version", "Its kernel."),

@@ -69,7 +69,8 @@ fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
         };
         let without = at.field(list).items().filter(|item| !is_dated(item)).count();
         if without > 0 {
-            warnings.push(format!("{without} figures of spec.{list} have no asOf: their age is unknown"));
+            warnings
+                .push(format!("{without} figures of spec.{list} have no asOf: their age is unknown").into());
         }
     }
     if errors.is_empty() {

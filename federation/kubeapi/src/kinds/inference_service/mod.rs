@@ -6,13 +6,12 @@ mod show;
 mod validate;
 
 use muster_model::{Spec, kinds};
+pub use predictor::{SECRET_ANNOTATION, SERVICE_LABEL, Storage, pod_template, storage};
 
 use crate::kinds::stored::kind::{Reading, StoredKind};
 use crate::kinds::stored::opaque::NAMESPACED;
-use crate::quirks::{JobTemplate, Quirks};
+use crate::quirks::{ChildJob, Quirks};
 use crate::resource::{NameRule, Origin, Resource};
-
-pub use predictor::{SECRET_ANNOTATION, SERVICE_LABEL, Storage, pod_template, storage};
 
 pub static KIND: StoredKind = StoredKind {
     resource: Resource {
@@ -30,7 +29,9 @@ pub static KIND: StoredKind = StoredKind {
         quirks: Quirks {
             stores_status: true,
             has_pod_templates: true,
-            job_template: Some(JobTemplate { kind: kinds::POD, field: None, manifest: predictor::replica }),
+            child_jobs: Some(|service| {
+                vec![ChildJob { kind: kinds::POD, field: None, manifest: predictor::replica(service) }]
+            }),
             ..Quirks::NONE
         },
         ..NAMESPACED

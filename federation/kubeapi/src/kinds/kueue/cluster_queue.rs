@@ -115,8 +115,11 @@ fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
             "the queue is inactive while it has admission checks, because no controller serves them at the hub",
         ),
     ];
-    let warnings =
-        warnings.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.to_owned()).collect();
+    let warnings = warnings
+        .into_iter()
+        .filter(|(applies, _)| *applies)
+        .map(|(_, text)| text.to_owned().into())
+        .collect();
     Ok(Reading { warnings, ..reading(QuotaSpec::ClusterQueue(Arc::new(queue)), errors)? })
 }
 

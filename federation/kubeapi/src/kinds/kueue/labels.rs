@@ -62,6 +62,13 @@ pub fn resume_for_queue(resource: &Resource, job: &mut Value, old: Option<&Value
     })
 }
 
+/// Returns the minimum of pods that a job's annotation names, if the job can start with so few.
+pub(super) fn partial_minimum(object: &Object) -> Option<u32> {
+    let constraints = &object.job()?.spec.constraints;
+    let minimum = constraints.queueing.as_ref()?.min_pods.filter(|_| constraints.independent)?;
+    annotation(object, MIN_PARALLELISM).map(|_| minimum)
+}
+
 /// Returns a warning if a stored job does not start with the minimum of pods that its annotation names.
 pub fn ignored_minimum(object: &Object) -> Option<String> {
     let job = object.job().filter(|job| job.spec.rules.managed_by.is_none())?;

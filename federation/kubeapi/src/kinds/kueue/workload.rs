@@ -8,6 +8,7 @@ use muster_model::{
 };
 use serde_json::{Value, json};
 
+use super::labels;
 use super::shape::KUEUE;
 use super::status::condition;
 use crate::kinds::stored::column::{AGE, NAME, integer, text};
@@ -97,7 +98,12 @@ fn spec(object: &Object, job: &Job, workload: &Workload) -> Value {
     let (body, request) =
         (body_with_template(object), job.spec.constraints.queueing.clone().unwrap_or_default());
     let sets = job.spec.pod_sets.iter().zip(job.spec.templates());
-    let sets: Value = sets.map(|(set, template)| json!({"name": &*set.name, "count": set.count, "template": body.pointer(template)})).collect();
+    let mut sets: Value = sets.map(|(set, template)| json!({"name": &*set.name, "count": set.count, "template": body.pointer(template)})).collect();
+    if let Some(minimum) = labels::partial_minimum(object)
+        && let Some(set) = job.spec.pod_sets.first()
+    {
+        sets[0]["minCount"] = json!(minimum.min(set.count));
+    }
     let mut spec = json!({"active": workload.deactivated.is_none(), "queueName": &*workload.queue, "priority": job.priority, "podSets": sets});
     let classes = [
         (&request.pod_class, "scheduling.k8s.io", "PriorityClass"),

@@ -13,6 +13,7 @@ use crate::kinds::stored::kind::{Live, Reading, StoredKind};
 use crate::kinds::stored::opaque::NAMESPACED;
 use crate::kinds::stored::render::{self, show_field};
 use crate::kinds::stored::rows::Rows;
+use crate::kinds::stored::warning::Warning;
 use crate::quantity;
 use crate::resource::{Resource, Subresource};
 
@@ -69,8 +70,8 @@ fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
             Ok(()) if Measure::of(name).is_some() => hard.push(QuotaAmount::from_milli(name, milli)),
             Ok(()) => {
                 let resource = name.trim_start_matches("limits.");
-                warnings
-                    .push(format!("{} has no effect; to limit a device, write requests.{resource}", at.path));
+                let text = format!("has no effect; to limit a device, write requests.{resource}");
+                warnings.push(Warning::about(at.path, text));
             }
         }
     }

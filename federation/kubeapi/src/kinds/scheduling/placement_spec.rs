@@ -103,7 +103,7 @@ fn choices(at: &At<'_>, errors: &mut Vec<FieldError>) -> Vec<GpuChoice> {
         choices.push(GpuChoice { model: GpuModel::new(model.text()), count: count.count() });
     }
     if choices.is_empty() {
-        errors.push(at.required("name at least one model, or leave the list out"));
+        errors.push(at.required("name at least one GPU type, or leave the list out"));
     }
     choices
 }

@@ -7,6 +7,7 @@ use muster_model::{Document, DocumentHash, IdleRule, Key, Owner, Principal, Put,
 use serde_json::{Map, Value};
 
 use super::kind::{Reading, StoredKind};
+use super::warning::Warning;
 use super::{container_defaults, job_files, managers, written_status};
 use crate::field::FieldError;
 use crate::kinds::fields::at::At;
@@ -54,8 +55,7 @@ pub struct Admitted {
     pub finalizers: Vec<Arc<str>>,
     /// Parsed from `metadata.ownerReferences`.
     pub owners: Vec<Owner>,
-    /// One text per `Warning` header.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
 }
 
 /// Defaults, validates and splits an object. `object` has the right types (see [`crate::validate::decode`]), and the
@@ -89,7 +89,7 @@ pub fn admit(kind: &StoredKind, mut object: Value, old: Option<&Value>) -> Resul
     if matches!(&spec, Spec::Job(job) if job.rules.managed_by.is_some()) {
         warnings.clear();
     }
-    warnings.extend((resource.quirks.warn)(&object, old));
+    warnings.extend((resource.quirks.warn)(&object, old).map(Warning::from));
     let finalizers = finalizers(&object);
     if let Some(top) = object.as_object_mut().filter(|_| !resource.quirks.stores_status) {
         top.remove("status");
@@ -107,10 +107,7 @@ pub(crate) fn read_template(kind: &StoredKind, job: Value, field: &str) -> Resul
     let moved = |error: FieldError| FieldError { field: in_template(&error.field), ..error };
     let admitted =
         admit(kind, job, None).map_err(|errors| errors.into_iter().map(moved).collect::<Vec<_>>())?;
-    let warnings = admitted
-        .warnings
-        .into_iter()
-        .map(|text| if text.starts_with("spec.") { in_template(&text) } else { text });
+    let warnings = admitted.warnings.into_iter().map(|warning| warning.map_field(in_template));
     Ok(Reading { spec: Spec::Opaque, warnings: warnings.collect() })
 }
 

@@ -4,6 +4,7 @@ use muster_model::{Kind, MemberName, Object, Spec, TimeMs};
 use serde_json::Value;
 
 use super::rows::Rows;
+use super::warning::Warning;
 use crate::field::FieldError;
 use crate::kinds::fields::json;
 use crate::resource::Resource;
@@ -26,8 +27,7 @@ pub struct StoredKind {
 pub struct Reading {
     /// The typed spec that the hub acts on.
     pub spec: Spec,
-    /// One text per `Warning` header.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
 }
 
 impl Reading {

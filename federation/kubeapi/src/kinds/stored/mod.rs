@@ -14,4 +14,5 @@ pub mod render;
 pub(super) mod reread;
 pub(super) mod rows;
 pub(super) mod select;
+pub(super) mod warning;
 pub(super) mod written_status;

@@ -21,7 +21,7 @@ pub fn strict_errors(resource: &Resource, object: &Value, old: Option<&Value>) -
 fn all(resource: &Resource, object: &Value, old: Option<&Value>) -> Vec<FieldError> {
     let root = At::root(object, "");
     let mut errors = (resource.quirks.strict_rules)(object, old);
-    if resource.quirks.job_template.is_some() || resource.is_work() {
+    if resource.quirks.child_jobs.is_some() || resource.is_work() {
         let mut rules = Rules::default();
         templates(&root, &mut rules);
         errors.append(&mut rules.0);

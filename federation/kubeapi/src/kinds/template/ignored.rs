@@ -1,24 +1,30 @@
 //! Pod fields that members with the process backend ignore. Their agents also report them at pod start, in a
 //! `NotHonoured` event.
 
-use crate::kinds::fields::at::At;
+use muster_model::Capability;
 
-/// The end of each warning that concerns only these members.
-pub const PROCESS_MEMBERS: &str = "members with the process backend";
+use crate::kinds::fields::at::At;
+use crate::kinds::stored::warning::Warning;
+
+pub(crate) const PROCESS_MEMBERS: &str = "members with the process backend";
 const IGNORED: [&str; 2] = ["dnsConfig", "topologySpreadConstraints"];
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 /// The scheduler of a template that names none.
 const DEFAULT_SCHEDULER: &str = "default-scheduler";
 
 /// One warning for each field that is set.
-pub(super) fn warnings(spec: &At<'_>) -> Vec<String> {
+pub(super) fn warnings(spec: &At<'_>) -> Vec<Warning> {
     let scheduler = spec.field("schedulerName");
     let other_scheduler = scheduler.some_text().filter(|name| *name != DEFAULT_SCHEDULER).map(|_| scheduler);
     let fields = IGNORED.map(|name| spec.field(name));
     let between_pods =
         ["podAffinity", "podAntiAffinity"].map(|rules| spec.down(&["affinity", rules, REQUIRED]));
     let set = fields.into_iter().chain(between_pods).filter(is_filled).chain(other_scheduler);
-    set.map(|field| format!("{} is ignored by {PROCESS_MEMBERS}", field.path)).collect()
+    set.map(|field| ignored(field.path).unless(Capability::AllPodFields)).collect()
+}
+
+pub(super) fn ignored(field: impl std::fmt::Display) -> Warning {
+    Warning::about(field, format!("is ignored by {PROCESS_MEMBERS}"))
 }
 
 fn is_filled(field: &At<'_>) -> bool {

@@ -15,7 +15,7 @@ mod tests;
 
 pub(crate) use affinity::label_selector;
 pub(crate) use default::default;
-pub use ignored::PROCESS_MEMBERS;
+pub(crate) use ignored::PROCESS_MEMBERS;
 pub(crate) use needs::{PodNeeds, constraints, needs, toleration};
 pub use references::{Reference, SecretUse, references, secret_uses};
 pub(crate) use validate::validate;

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use muster_model::{
-    Constraints, DeviceClaim, DurationMs, GpuModel, NodeAffinity, Resources, Selector, TaintEffect,
-    Toleration,
+    Capability, Constraints, DeviceClaim, DurationMs, GpuModel, NodeAffinity, Resources, Selector,
+    TaintEffect, Toleration,
 };
 
 use super::affinity::{node_affinity, one_place, take_gpu_model};
@@ -13,6 +13,7 @@ use super::ignored::PROCESS_MEMBERS;
 use super::{ignored, processes, references, request};
 use crate::field::FieldError;
 use crate::kinds::fields::at::At;
+use crate::kinds::stored::warning::Warning;
 
 /// The placement requirements of a template's pods.
 pub(crate) struct PodNeeds {
@@ -34,7 +35,7 @@ pub(crate) struct PodNeeds {
     /// The requests that only quotas count, in smallest units.
     pub(crate) others: Vec<(Arc<str>, u64)>,
     /// Warnings for the user.
-    pub(crate) warnings: Vec<String>,
+    pub(crate) warnings: Vec<Warning>,
 }
 
 /// Reads a validated template.
@@ -48,7 +49,7 @@ pub(crate) fn needs(template: &At<'_>, errors: &mut Vec<FieldError>) -> PodNeeds
     if gpu_model.is_none() && request.gpu_milli > 0 {
         gpu_model = take_gpu_model(&mut affinity);
     }
-    let mut warnings = request::warnings(&names);
+    let mut warnings: Vec<Warning> = request::warnings(&names).into_iter().map(Warning::from).collect();
     warnings.extend(ignored::warnings(&spec));
     warnings.extend(spec.field("containers").items().filter_map(|item| image_warning(&item)));
     let grace_s = spec.field("terminationGracePeriodSeconds").count().unwrap_or(30);
@@ -100,15 +101,18 @@ fn device_claim(item: &At<'_>) -> DeviceClaim {
 }
 
 /// Warns at submission that the process backend runs commands, not images.
-fn image_warning(container: &At<'_>) -> Option<String> {
+fn image_warning(container: &At<'_>) -> Option<Warning> {
     let image = container.field("image");
-    if container.field("command").items().next().is_none() {
-        return Some(format!(
-            "{} is not given: the job cannot run on {PROCESS_MEMBERS}",
-            container.child("command")
-        ));
-    }
-    image.some_text().map(|_| format!("{} is ignored by {PROCESS_MEMBERS}", image.path))
+    let warning = if container.field("command").items().next().is_none() {
+        Warning::about(
+            container.child("command"),
+            format!("is not given: the job cannot run on {PROCESS_MEMBERS}"),
+        )
+    } else {
+        image.some_text()?;
+        ignored::ignored(image.path)
+    };
+    Some(warning.unless(Capability::Images))
 }
 
 pub(crate) fn toleration(item: &At<'_>) -> Toleration {

@@ -163,7 +163,7 @@ pub(super) fn warnings(names: &[&str]) -> Vec<String> {
         .collect();
     if names.iter().any(|name| GPUS[1..].contains(name)) {
         warnings.push(format!(
-            "members that are no Kubernetes clusters give GPUs of any vendor for {} and {}, unless models are named in a Placement's gpus",
+            "members that are no Kubernetes clusters give GPUs of any vendor for {} and {}, unless GPU types are named in a Placement's gpus",
             GPUS[1], GPUS[2]
         ));
     }

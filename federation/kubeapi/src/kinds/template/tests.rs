@@ -98,7 +98,7 @@ fn people_are_told_what_is_not_counted() {
         &json!({"containers": [pod, {"name": "d"}]}),
         &expect![[r#"
             2 GPU; 1 nvidia.com/mig-1g.5gb on its Node; model amd.com/gpu
-            members that are no Kubernetes clusters give GPUs of any vendor for amd.com/gpu and habana.ai/gaudi, unless models are named in a Placement's gpus
+            members that are no Kubernetes clusters give GPUs of any vendor for amd.com/gpu and habana.ai/gaudi, unless GPU types are named in a Placement's gpus
             template.spec.containers[0].image is ignored by members with the process backend
             template.spec.containers[1].command is not given: the job cannot run on members with the process backend"#]],
     );

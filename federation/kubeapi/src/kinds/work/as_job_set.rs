@@ -11,6 +11,7 @@ use super::job_set;
 use crate::field::FieldError;
 use crate::kinds::fields::at::{object_in, set_default};
 use crate::kinds::stored::kind::Reading;
+use crate::kinds::stored::warning::Warning;
 
 /// An object converted to a JobSet with the same pods.
 pub(crate) struct AsJobSet {
@@ -49,13 +50,13 @@ impl AsJobSet {
         (job_set::KIND.resource.default)(&mut self.set);
         let Reading { spec, warnings } = (job_set::KIND.read)(&self.set)
             .map_err(|errors| errors.into_iter().map(|error| self.in_own_words(error)).collect::<Vec<_>>())?;
-        let warnings = warnings.iter().map(|warning| self.warn_in_own_words(warning)).collect();
+        let warnings = warnings.into_iter().map(|warning| self.warning_in_own_words(warning)).collect();
         let Spec::Job(job) = spec else { return Ok(Reading { spec, warnings }) };
         let mut job = JobSpec::clone(&job);
         job.active_deadline = self.active_deadline;
         let constraints = &mut job.constraints;
         for text in [&mut constraints.needs_kubernetes, &mut constraints.needs_mounts].into_iter().flatten() {
-            *text = self.warn_in_own_words(text).into();
+            *text = self.sentence_in_own_words(text).into();
         }
         if let Some(all) = job.rules.child_jobs.take() {
             let mut all = ChildJobs::clone(&all);
@@ -87,9 +88,13 @@ impl AsJobSet {
         error
     }
 
-    /// Maps the field path at the start of a warning to the object's field.
-    fn warn_in_own_words(&self, warning: &str) -> String {
-        let (field, rest) = warning.split_at(warning.find(' ').unwrap_or(warning.len()));
+    fn warning_in_own_words(&self, warning: Warning) -> Warning {
+        warning.map_field(|field| self.own_field(field).unwrap_or_else(|| field.to_owned()))
+    }
+
+    /// Maps the field path at the start of a stored sentence to the object's field.
+    fn sentence_in_own_words(&self, sentence: &str) -> String {
+        let (field, rest) = sentence.split_at(sentence.find(' ').unwrap_or(sentence.len()));
         format!("{}{rest}", self.own_field(field).as_deref().unwrap_or(field))
     }
 

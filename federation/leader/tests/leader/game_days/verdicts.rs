@@ -232,13 +232,13 @@ fn no_replica_is_hit_while_another_is_down() {
     drill.facts.answering.pop();
     let mut spec = day(Kill, 5);
     spec.faults[0].targets = TargetChoice::Replicas { names: vec!["c1".into()] };
-    expect!["Inconclusive: the kill of c1 could not begin: 1 of 3 replicas would be left, which is no quorum; see `muster replicas`"].assert_eq(&drill.run(&spec));
+    expect!["Inconclusive: the kill of c1 could not begin: 1 of 3 hub replicas would be left, which is no quorum; see `muster replicas`"].assert_eq(&drill.run(&spec));
 }
 
 #[test]
 fn a_run_during_an_upgrade_stores_nothing_new() {
     let mut drill = Drill::of_level(level::SHARES, &[("train", plain())]);
-    expect!["Passed: every fault was reverted and every probe held; jobs are observed only once all replicas are upgraded"].assert_eq(&drill.run(&day(Drain, 5)));
+    expect!["Passed: every fault was reverted and every probe held; jobs are observed only once all hub replicas are upgraded"].assert_eq(&drill.run(&day(Drain, 5)));
     let run = drill.status().last.unwrap();
     assert!(!run.observed.is_set() && !run.steps[0].is_confirmed.is_set() && !run.probes[0].history.is_set());
 }

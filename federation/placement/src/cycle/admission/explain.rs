@@ -13,7 +13,9 @@ use super::round::{Reach, Round};
 use crate::cycle::Cycle;
 use crate::offer::feasible::could_ever_fit;
 use crate::queue::order::Class;
+use crate::reason::other_job::OtherJob;
 use crate::reason::queue::{Holder, QueueReport, Shortage};
+use crate::reason::rejected::Rejected;
 use crate::request::application::Application;
 
 /// The most jobs that a report names as holders.
@@ -86,8 +88,12 @@ impl<'a> Cycle<'a> {
         report: &mut QueueReport,
     ) -> Result<(), Obstacle> {
         let choices = job.choices(&job.queue.accounts.planned, job.min_pods(), &mut Memo::default())?;
-        self.resolve_within_quotas(&job.position.job, job.spec, job.min_pods().unwrap_or(1))
-            .map_err(|refusal| refusal.obstacle())?;
+        match self.resolve_within_quotas(&job.position.job, job.spec, job.min_pods().unwrap_or(1)) {
+            // Its victims free the quota.
+            Err(Rejected::ResourceQuota(_)) if self.finds_place(job) => {}
+            Err(refusal) => return Err(refusal.obstacle()),
+            Ok(_) => {}
+        }
         self.check_turn(&job, report)?;
         let mut round = Round::new(self, job.queue, Reach::Open);
         let Some(mut nominee) = round.nominee(job) else { return Ok(()) };
@@ -127,11 +133,12 @@ impl<'a> Cycle<'a> {
 
     /// Whether a job that finds no place would get one if it could preempt its earlier victims and preemptors.
     fn is_held_by_history(&mut self, job: Application<'a>) -> bool {
-        job.history_of.is_some() && {
-            let mut round = Round::new(self, job.queue, Reach::Open);
-            let nominee = round.nominee(Application { history_of: None, ..job });
-            nominee.is_some_and(|mut nominee| round.place(self, &mut nominee).is_some())
-        }
+        job.history_of.is_some() && self.finds_place(Application { history_of: None, ..job })
+    }
+
+    fn finds_place(&mut self, job: Application<'a>) -> bool {
+        let mut round = Round::new(self, job.queue, Reach::Open);
+        round.nominee(job).is_some_and(|mut nominee| round.place(self, &mut nominee).is_some())
     }
 
     /// Checks that no job of a strict queue comes before this one.
@@ -193,12 +200,19 @@ fn holders(job: &Application<'_>, cells: &[CellId]) -> Vec<Holder> {
             .job()
             .and_then(|it| queue.request(it.charge()?)?.remove(&queue.tree.counterpart(queue.node, cell)?));
         let (resource, borrows) = (Arc::clone(&queue.tree.pair(cell).1), usage.borrows(queue.node, [&cell]));
-        let new =
-            Holder { job: object.job_key(), queue: Arc::clone(queue.name), resource, units: 0, borrows };
+        let new = Holder {
+            job: OtherJob::Named(object.job_key()),
+            queue: Arc::clone(queue.name),
+            resource,
+            units: 0,
+            borrows,
+        };
         sums.entry(object.job_key()).or_insert(new).units += held.unwrap_or(0);
     }
-    let mut all: Vec<Holder> =
-        sums.into_values().filter(|holder| holder.units > 0 && holder.job != job.position.job).collect();
+    let mut all: Vec<Holder> = sums
+        .into_values()
+        .filter(|holder| holder.units > 0 && holder.job.key() != Some(&job.position.job))
+        .collect();
     all.sort_by_key(|holder| (!holder.borrows, holder.queue != *job.queue.name, Reverse(holder.units)));
     all.truncate(HOLDERS_MAX);
     all

@@ -10,6 +10,7 @@ use crate::cycle::spread::Spreading;
 use crate::cycle::{Candidate, Cycle, Precedence, Priced};
 use crate::known::member::takes_jobs;
 use crate::known::member_changes::each_most;
+use crate::offer::feasible::resolve;
 use crate::queue::position::ClassId;
 use crate::request::application::{Application, within_flavors};
 
@@ -106,6 +107,14 @@ impl<'a> Placing<'_, 'a> {
         let namespace = &self.job.position.job.namespace;
         let priced = self.cycle.price_at(namespace, &spec, members).ok()?;
         self.cycle.within_quotas(namespace, priced, self.pods.unwrap_or(1)).ok()
+    }
+
+    /// Prices the job at all members, whatever the ResourceQuotas of its namespace have free.
+    pub(super) fn price_everywhere(&self, choice: &Choice) -> Option<Priced> {
+        let view = self.cycle.view;
+        let spec = within_flavors(view, self.job.spec, &choice.flavors);
+        let demand = resolve(view, &self.job.position.job.namespace, &spec).ok()?;
+        Some(self.cycle.price_demand(demand, view.members().map(|(name, _)| name).collect()))
     }
 
     /// Returns the quota that the job needs at a place, including its price.

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use muster_model::{Assignment, Nodes, PodClaim};
-use muster_quota::{Capacity, Choice, Request, Victim};
+use muster_model::{Assignment, Nodes, Object, PodClaim};
+use muster_quota::{Capacity, Choice, Pods, Request, Victim};
 
 use super::place::Placing;
 use crate::cycle::spread::Spreading;
@@ -78,7 +78,7 @@ impl Placing<'_, '_> {
 
     /// Prices the job everywhere. The pods of an elastic job count as one gang, on the members that may take them all.
     fn price_whole(&mut self, choice: &Choice) -> Option<Priced> {
-        let mut priced = self.price(choice, self.cycle.view.members().map(|(name, _)| name).collect())?;
+        let mut priced = self.price_everywhere(choice)?;
         if let Some((job, pods)) = self.job.elastic.zip(self.pods) {
             let precedence = self.precedence();
             let mut spreading = Spreading::new(self.cycle, &priced, &precedence, job);
@@ -115,8 +115,20 @@ impl Placing<'_, '_> {
         })
     }
 
+    /// Whether the ResourceQuotas of the job's namespace have room for it once these victims have ended.
+    fn fits_namespace(&self, site: &Site<'_>, victims: &[Victim]) -> bool {
+        let pods = Pods::wanted(self.job.spec, self.pods.unwrap_or(1))
+            .with_requests(&site.place.offer.gpus.requests);
+        let freeing = if self.cycle.view.victims_free_quota() { victims } else { &[] };
+        let freeing: Vec<&Object> = freeing.iter().map(|victim| &*victim.object).collect();
+        self.cycle.quotas.excess_after(&self.job.position.job.namespace, &pods, None, &freeing).is_none()
+    }
+
     /// Returns the job's claims at a site, if these victims leave it both quota and room.
     fn claims_after(&self, site: &Site<'_>, victims: &[Victim]) -> Option<Vec<PodClaim>> {
+        if !self.fits_namespace(site, victims) {
+            return None;
+        }
         let mut usage = self.accounts.planned.clone();
         victims.iter().for_each(|victim| usage.remove(&victim.request));
         self.fits(&usage, &site.request).then(|| site.fit(victims))?

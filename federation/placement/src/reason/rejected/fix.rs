@@ -108,11 +108,10 @@ impl Rejected {
             Rejected::Namespace { namespace, .. } => format!("let its agent use namespace {namespace}"),
             Rejected::PodLimit { .. } => "wait for pods to end, or let its kubelets take more".to_owned(),
             Rejected::Reserved { job, ends: None, .. } => {
-                format!("wait until {}/{} has started", job.namespace, job.name)
+                format!("wait until {job} has started")
             }
             Rejected::Reserved { job, ends: Some(ends), .. } => format!(
-                "wait until {}/{} has started, or set activeDeadlineSeconds so that this job ends before {ends}",
-                job.namespace, job.name
+                "wait until {job} has started, or set activeDeadlineSeconds so that this job ends before {ends}"
             ),
         }
     }

@@ -428,4 +428,6 @@ pub const ADDED: &[(&str, u32)] = &[
     ("TreeCommand.unstored = 5 ReportUnstored", level::KEPT_OUTPUTS),
     ("NotifierTopic.NOTIFIER_TOPIC_OUTPUTS = 7 value", level::KEPT_OUTPUTS),
     ("Impact.is_preempted = 20 optional bool", level::PREEMPTED_VICTIMS),
+    ("ClusterStatus.capabilities = 372 optional uint64", level::CAPABILITIES),
+    ("CapacityChange.capabilities = 372 optional uint64", level::CAPABILITIES),
 ];

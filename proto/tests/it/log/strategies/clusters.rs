@@ -29,10 +29,16 @@ pub fn cluster() -> Of<Cluster> {
     let stands = ((any::<bool>(), groups), texts(), option::of(drift), option::of(time()), node_labels());
     let deadlines = vec(each!(DrainDeadline { owner: text(), at: time() }), 0..3).prop_map(DrainDeadlines);
     let trouble = option::of(each!(ToldTrouble { since: time(), message: text() })).prop_map(Trouble);
-    let troubles = (trouble, text().prop_map(DataRefusal), notices(), super::trees::file_support());
+    let troubles = (
+        trouble,
+        text().prop_map(DataRefusal),
+        notices(),
+        super::trees::file_support(),
+        any::<u64>().prop_map(muster_model::Capabilities),
+    );
     let status = (contact, has, stands, deadlines, troubles, any::<u32>(), text()).prop_map(
         |(contact, has, stands, deadlines, troubles, agent_level, game_day)| {
-            let (trouble, data_refusal, notices, file_support) = troubles;
+            let (trouble, data_refusal, notices, file_support, capabilities) = troubles;
             let (joined_at, certificates_from, ready, incarnation, agent_version) = contact;
             let (nodes, overcommitted, gpu_source, can_fence, fence_refusal) = has;
             let ((draining, open_groups), drains, clock_drift, awaited, node_labels) = stands;
@@ -58,6 +64,7 @@ pub fn cluster() -> Of<Cluster> {
                 trouble,
                 data_refusal,
                 file_support,
+                capabilities: Added(capabilities),
                 notices,
                 game_day: Added(game_day),
             }

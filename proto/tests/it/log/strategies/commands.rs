@@ -166,6 +166,8 @@ pub fn capacity_change() -> Of<CapacityChange> {
         trouble: text(),
         data_refusal: text(),
         file_support: super::trees::file_support(),
+        capabilities: prop_oneof![Just(0), any::<u64>()]
+            .prop_map(|bits| muster_model::Added(muster_model::Capabilities(bits))),
         notices: super::clusters::notices(),
     })
 }

@@ -1,30 +1,27 @@
-//! Offers the actions that fit an object's state and the user's rights, each with a preview and its request.
+//! The route of the console's actions. It gathers what the offers need from the planner, the members and dry runs.
 
-mod fleet;
-mod jobs;
-mod node_drain;
-mod offer;
-
-use muster_api::actions::{ActionList, ActionsQuery, OfferedAction};
+use muster_api::actions::{ActionList, OfferedAction};
 use muster_api::routes;
+use muster_core::State;
 use muster_kubeapi::access::Action;
-use muster_kubeapi::status::Status;
-use muster_model::{Key, Rejection, kinds};
+use muster_kubeapi::status::{Reason, Status};
+use muster_model::{Capability, Key, Object, Rejection, kinds};
+use muster_proto::federation::PodPhase;
+use muster_views::console::actions::fleet::{self, GameDayOffer};
+use muster_views::console::actions::nodes::{self, LivePod};
+use muster_views::console::actions::{Asker, NODE, jobs, key_of};
+use serde_json::Value;
 
+use super::dry_run::dry_run;
+use super::listing;
 use crate::api::access::authz;
 use crate::api::http::call::Call;
 use crate::api::http::respond::{self, Answered};
 use crate::api::http::{query, refusal};
-
-const NODE: &str = "nodes";
-/// The kinds with actions, beside jobs.
-const KINDS: [(&str, &str); 5] = [
-    (kinds::CLUSTER, "Cluster"),
-    (NODE, "Node"),
-    (kinds::CLUSTER_QUEUE, "ClusterQueue"),
-    (kinds::LOCAL_QUEUE, "LocalQueue"),
-    (kinds::GAME_DAY, "GameDay"),
-];
+use crate::api::items::node_polls::MirroredNode;
+use crate::api::objects::node_requests;
+use crate::api::pods::lookup;
+use crate::clock::now;
 
 /// Answers with the offers for the object that the query names.
 ///
@@ -33,38 +30,89 @@ const KINDS: [(&str, &str); 5] = [
 pub async fn answer(call: &Call) -> Answered {
     let key = key_of(query::of(call)?)?;
     authz::require(call, &Action::new("get", key.kind.as_str()).within(&key.namespace).named(&key.name))?;
-    respond::answer(&routes::ACTIONS, &ActionList { actions: offers(call, key).await? })
+    let asker = Asker {
+        principal: call.user.principal(),
+        visible: listing::visibility(call),
+        has: &|action| authz::has(call, action),
+        now: now(),
+    };
+    let actions = Box::pin(offers(call, &asker, key)).await?;
+    respond::answer(&routes::ACTIONS, &ActionList { actions })
 }
 
-async fn offers(call: &Call, key: Key) -> Result<Vec<OfferedAction>, Status> {
+async fn offers(call: &Call, asker: &Asker<'_>, key: Key) -> Result<Vec<OfferedAction>, Status> {
     if key.is(NODE) {
-        return Box::pin(fleet::of_node(call, &key)).await;
+        return Box::pin(of_node(call, asker, &key)).await;
     }
     let state = call.newest().await?;
     let Some(object) = state.load(&key) else { return Err(refusal::of_apply(&Rejection::NotFound(key))) };
     Ok(match key.kind.as_str() {
         _ if object.meta.deletion.is_some() => Vec::new(),
-        kinds::CLUSTER => fleet::of_member(call, &state, &object),
-        kinds::CLUSTER_QUEUE | kinds::LOCAL_QUEUE => fleet::of_queue(call, &state, &object),
-        kinds::GAME_DAY => fleet::of_game_day(call, &state, &object).await,
-        _ => Box::pin(jobs::of_job(call, &state, &object)).await,
+        kinds::CLUSTER => fleet::of_member(asker, &state, &object),
+        kinds::CLUSTER_QUEUE | kinds::LOCAL_QUEUE => fleet::of_queue(asker, &state, &object),
+        kinds::GAME_DAY => of_game_day(call, asker, &state, &object).await.into_iter().collect(),
+        _ => Box::pin(without_refused_priorities(call, jobs::of_job(asker, &state, &object))).await,
     })
 }
 
-fn key_of(query: ActionsQuery) -> Result<Key, Status> {
-    let missing = |field: &str| Status::bad_request(format!("{field}: missing; name the object"));
-    let given = query.kind.ok_or_else(|| missing("kind"))?;
-    let known = || kinds::WORK.into_iter().map(|(kind, _, word)| (kind, word)).chain(KINDS);
-    let Some((kind, _)) = known().find(|(_, word)| word.eq_ignore_ascii_case(&given)) else {
-        let words: Vec<&str> = known().map(|(_, word)| word).collect();
-        return Err(Status::bad_request(format!(
-            "kind: {given:?} has no actions; use one of {}",
-            words.join(", ")
-        )));
-    };
-    let name = query.name.ok_or_else(|| missing("name"))?;
-    if !kinds::is_work(kind) && kind != kinds::LOCAL_QUEUE {
-        return Ok(Key::new(kind, "", &name));
+async fn without_refused_priorities(call: &Call, offers: Vec<OfferedAction>) -> Vec<OfferedAction> {
+    let mut kept = Vec::new();
+    for offer in offers {
+        if offer.name != jobs::PRIORITY || Box::pin(dry_run(call, &offer.request)).await.is_ok() {
+            kept.push(offer);
+        }
     }
-    Ok(Key::new(kind, &query.namespace.ok_or_else(|| missing("namespace"))?, &name))
+    kept
+}
+
+async fn of_game_day(call: &Call, asker: &Asker<'_>, state: &State, day: &Object) -> Option<OfferedAction> {
+    match fleet::of_game_day(asker, day) {
+        GameDayOffer::Nothing => None,
+        GameDayOffer::Abort(offer) => Some(*offer),
+        GameDayOffer::Run => {
+            let plan = call.api.leader.day_plan(day.key.name.clone()).await?;
+            fleet::game_day_run(asker, state, &day.key.name, plan)
+        }
+    }
+}
+
+/// # Errors
+/// 404 if no member that answers has the Node, 503 while a new leader does not know the pods.
+async fn of_node(call: &Call, asker: &Asker<'_>, key: &Key) -> Result<Vec<OfferedAction>, Status> {
+    let found = node_requests::ask_all(&call.api, Some(&*key.name)).await;
+    if found.nodes.is_empty() {
+        return Err(Status::new(
+            Reason::NotFound,
+            format!("Node {:?} is at no member that answers", key.name),
+        ));
+    }
+    // The API cannot tell Nodes of one name apart.
+    let [node] = &found.nodes[..] else { return Ok(Vec::new()) };
+    let state = call.api.hub.stale();
+    let member = state.get(&Key::cluster(node.member.as_str())).and_then(|object| object.cluster());
+    if member.is_none_or(|member| !member.has(Capability::NodeControl)) || !asker.may("patch", key) {
+        return Ok(Vec::new());
+    }
+    let told: Value = serde_json::from_str(&node.json).unwrap_or_default();
+    let mut offers = vec![nodes::cordon(&key.name, told["spec"]["unschedulable"] == true)];
+    if nodes::may_drain(asker) {
+        offers.extend(nodes::drain(asker, &key.name, &live_pods(call, node).await?));
+    }
+    Ok(offers)
+}
+
+async fn live_pods(call: &Call, node: &MirroredNode) -> Result<Vec<LivePod>, Status> {
+    lookup::settled(call).await?;
+    let member = node.member.clone();
+    let name = node.name.clone();
+    let (_, pods) = call.api.mirrors.list(None);
+    let here = pods.filter(move |mirror| mirror.member == member && mirror.pod.node == name);
+    let live = here.filter(|mirror| !matches!(mirror.pod.phase, PodPhase::Succeeded | PodPhase::Failed));
+    let described = live.map(|mirror| LivePod {
+        job: mirror.pod.job.clone(),
+        name: mirror.name().to_owned(),
+        uid: lookup::uid_of(&mirror),
+        is_bare: mirror.stored.is_some(),
+    });
+    call.api.scans.run(move || described.collect()).await
 }

@@ -16,9 +16,11 @@ use muster_kubeapi::manifests::{documents, templates};
 use muster_kubeapi::resource::Resource;
 use muster_kubeapi::status::Status;
 use muster_model::{Key, kinds};
+use muster_views::console::actions::requests::{self, MANAGER};
+use muster_views::names;
 use serde_json::Value;
 
-use super::requests::{self, MANAGER};
+use super::dry_run::dry_run;
 use crate::api::access::authz;
 use crate::api::http::call::{Call, parsed};
 use crate::api::http::respond::{self, Answered};
@@ -139,10 +141,12 @@ async fn try_out(
     let stored = if may_read { state.load(&key) } else { None };
     review.exists = stored.is_some();
     let request = request_for(resource, review, document);
-    let written = requests::dry_run(call, &request, &mut review.warnings).await?;
+    let reply = dry_run(call, &request).await?;
+    review.warnings = reply.warnings;
     if let Some(stored) = stored {
         let old = render::value(stored_kind, &*lookup::open(&call.api.vault, &stored)?);
-        compare("", &old, &written, &mut review.changes);
+        let new = render::value(stored_kind, &*lookup::open(&call.api.vault, &reply.object)?);
+        compare("", &old, &new, &mut review.changes);
     }
     if key.is(kinds::SECRET) {
         review.changes.iter_mut().for_each(hide_values);
@@ -151,7 +155,7 @@ async fn try_out(
 }
 
 fn request_for(resource: &Resource, review: &ManifestObject, body: Value) -> ApiRequest {
-    let collection = requests::collection_path(resource, &review.object.namespace);
+    let collection = names::collection_path(resource, &review.object.namespace);
     if !review.exists {
         return requests::post(format!("{collection}?fieldManager={MANAGER}"), body);
     }

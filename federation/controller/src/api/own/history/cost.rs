@@ -27,15 +27,29 @@ use crate::history::{
 /// 400 for an invalid query, 403 for a namespace that the user may not see, 503 without a leader or history.
 pub async fn cost(call: &Call) -> Answered {
     let query: cost::CostQuery = query::of(call)?;
-    let mut question = question(&query)?;
-    let shows = shown_namespaces(call, query.namespace.clone())?;
+    // An invalid query needs no leader.
+    question(&query)?;
     let state = caught_up(call).await?;
-    let now = state.time().max(crate::clock::now());
     // Only the leader knows how idle the live attempts have been.
     let needs_use = state.feature_level() >= level::GPU_USE && state.live_job_count() > 0;
     if needs_use && let Some(answered) = proxy_out::at_leader(call, &Bytes::new()).await {
         return answered;
     }
+    respond::answer(&routes::COST, &report(call, &state, query).await?)
+}
+
+/// Returns the answer of [`cost`] as this replica knows it.
+///
+/// # Errors
+/// Those of [`cost`].
+pub async fn cost_report(call: &Call, query: cost::CostQuery) -> Result<CostReport, Status> {
+    report(call, &caught_up(call).await?, query).await
+}
+
+async fn report(call: &Call, state: &State, query: cost::CostQuery) -> Result<CostReport, Status> {
+    let mut question = question(&query)?;
+    let shows = shown_namespaces(call, query.namespace.clone())?;
+    let now = state.time().max(crate::clock::now());
     question.up_to = state.ledger().sequence;
     let history = call.api.hub.history().clone();
     let asked = question.clone();
@@ -49,7 +63,7 @@ pub async fn cost(call: &Call) -> Answered {
     let mut all = Sums::default();
     rows.values().for_each(|row| all.plus(&row.all()));
     let missing = gaps(call, StreamName::Ledger);
-    let report = CostReport {
+    Ok(CostReport {
         by: query.by.unwrap_or_else(|| "namespace".to_owned()),
         since: question.since.to_string(),
         until: question.until.min(now).to_string(),
@@ -60,8 +74,7 @@ pub async fn cost(call: &Call) -> Answered {
         ledger: Ledger { sequence: question.up_to, hash: hex(&state.ledger().hash), missing },
         idle: money(all.idle),
         simulated: all.simulated > 0,
-    };
-    respond::answer(&routes::COST, &report)
+    })
 }
 
 /// Checks a query. The caller sets `up_to`.

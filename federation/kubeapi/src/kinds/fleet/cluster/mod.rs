@@ -7,13 +7,13 @@ mod show;
 #[cfg(test)]
 mod tests;
 
+pub use declared::{Occasion, joined_document, redeclare};
+pub use read::{cluster_document, complete_labels};
+
 use crate::kinds::stored::column::{AGE, NAME, text, wide};
 use crate::kinds::stored::kind::StoredKind;
 use crate::kinds::stored::opaque::MUSTER;
 use crate::resource::{Column, Resource, Subresource};
-
-pub use declared::{Occasion, joined_document, redeclare};
-pub use read::{cluster_document, complete_labels};
 
 const COLUMNS: &[Column] = &[
     NAME,
@@ -22,7 +22,7 @@ const COLUMNS: &[Column] = &[
     text("GPUs Used", "GPUs in use, of all."),
     text("Status", "Ready if it takes new jobs, or else the reasons why it does not."),
     AGE,
-    wide("Used By Model", "GPUs of each model in use, of all."),
+    wide("Used By Model", "GPUs of each type in use, of all."),
     wide("Nodes", "How many Nodes it has."),
     wide("Backend", "The backend that runs its jobs."),
     wide("Agent", "Version of its agent."),

@@ -42,6 +42,11 @@ pub(super) fn show(object: &Object, live: &Live<'_>, out: &mut String) {
     if status.joined_at.is_some() {
         fields.text("gpuSource", status.gpu_source.word());
     }
+    if status.capabilities.is_set() {
+        fields.list("capabilities", status.capabilities.iter(), |out, capability| {
+            push_text(out, capability.word())
+        });
+    }
     if !status.drains.is_empty() {
         fields.list("drainedBy", &status.drains, |out, owner| push_text(out, owner));
     }

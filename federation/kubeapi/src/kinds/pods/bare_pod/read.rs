@@ -51,7 +51,7 @@ pub(super) fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
     if root.down(&["metadata", "labels", POD_GROUP]).is_set() {
         warnings.push(format!(
             "{POD_GROUP} has no effect: each Pod starts on its own, on any cluster; use a JobSet for pods that need each other"
-        ));
+        ).into());
     }
     Ok(Reading { warnings, ..Reading::unless(errors, Spec::Job(Arc::new(job)))? })
 }

@@ -29,7 +29,10 @@ fn a_pod_is_a_job_with_one_pod_that_is_never_replaced() {
 fn a_pod_group_of_kueue_causes_a_warning() {
     let text = "metadata: {name: p, namespace: a, labels: {kueue.x-k8s.io/pod-group-name: g}}\nspec: {containers: [{name: m, image: i}]}";
     let warnings = admitted(&KIND, text).unwrap().warnings;
-    assert!(warnings.iter().any(|text| text.contains("each Pod starts on its own")), "{warnings:?}");
+    assert!(
+        warnings.iter().any(|text| text.to_string().contains("each Pod starts on its own")),
+        "{warnings:?}"
+    );
 }
 
 #[test]

@@ -24,7 +24,7 @@ use crate::kinds::stored::opaque::NAMESPACED;
 use crate::kinds::stored::render;
 use crate::kinds::stored::rows::Rows;
 use crate::kinds::template;
-use crate::quirks::{JobTemplate, Quirks};
+use crate::quirks::{ChildJob, Quirks};
 use crate::resource::{Resource, Subresource};
 
 /// The names of its Jobs end in up to 11 more characters, and must fit into a label.
@@ -54,10 +54,9 @@ pub static KIND: StoredKind = StoredKind {
         quirks: Quirks {
             stores_status: true,
             has_pod_templates: true,
-            job_template: Some(JobTemplate {
-                kind: kinds::JOB,
-                field: Some("spec.jobTemplate"),
-                manifest: |cron_job| job_for(cron_job, TimeMs(0)),
+            child_jobs: Some(|cron_job| {
+                let manifest = job_for(cron_job, TimeMs(0));
+                vec![ChildJob { kind: kinds::JOB, field: Some("spec.jobTemplate"), manifest }]
             }),
             ..Quirks::NONE
         },

@@ -12,13 +12,14 @@ mod validate;
 #[cfg(test)]
 mod tests;
 
-use crate::kinds::stored::kind::StoredKind;
-use crate::kinds::stored::opaque::NAMESPACED;
-use crate::resource::{Origin, Resource, Subresource};
-
 // Shared with the kinds that are converted to a JobSet.
 pub(crate) use default::replicated_job;
 pub(crate) use show::{counts, groups};
+
+use crate::kinds::stored::kind::StoredKind;
+use crate::kinds::stored::opaque::NAMESPACED;
+use crate::quirks::Quirks;
+use crate::resource::{Origin, Resource, Subresource};
 
 pub(crate) static KIND: StoredKind = StoredKind {
     resource: Resource {
@@ -33,6 +34,7 @@ pub(crate) static KIND: StoredKind = StoredKind {
         origin: Origin::Custom,
         default: default::default,
         validate: validate::validate,
+        quirks: Quirks { pod_controller: Some(("batch/v1", "Job")), ..Quirks::NONE },
         ..NAMESPACED
     },
     read: read::read,

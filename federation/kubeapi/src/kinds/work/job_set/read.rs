@@ -75,10 +75,10 @@ pub(super) fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
         },
         ..JobSpec::default()
     };
-    let mut warnings: Vec<String> = needs.into_iter().flat_map(|needs| needs.warnings).collect();
+    let mut warnings: Vec<_> = needs.into_iter().flat_map(|needs| needs.warnings).collect();
 
     if object.to_string().contains(EXCLUSIVE) {
-        warnings.push(format!("{EXCLUSIVE} is not honoured: jobs may share a rack"));
+        warnings.push(format!("{EXCLUSIVE} is not honoured: jobs may share a rack").into());
     }
     Ok(Reading { spec: Spec::Job(Arc::new(job)), warnings })
 }
@@ -140,7 +140,7 @@ fn gpu_model(groups: &[At<'_>], needs: &[PodNeeds], errors: &mut Vec<FieldError>
     for (group, other) in asked.filter(|(_, model)| *model != first) {
         let template = group.down(&["template", "spec", "template", "spec"]);
         let detail = format!(
-            "asks for {other} where another replicated job asks for {first}: one model is given to all"
+            "asks for {other} where another replicated job asks for {first}: one GPU type is given to all"
         );
         errors.push(FieldError::invalid_text(template.child("nodeSelector"), other.as_str(), detail));
     }

@@ -15,16 +15,15 @@ mod validate;
 #[cfg(test)]
 mod tests;
 
+pub use group::{group_manifest, is_extra, name_of};
 use muster_model::{Spec, kinds};
+pub use rollout::Rollout;
+pub use show::{Counts, GROUPS};
 
 use crate::kinds::stored::kind::{Reading, StoredKind};
 use crate::kinds::stored::opaque::NAMESPACED;
-use crate::quirks::{JobTemplate, Quirks};
+use crate::quirks::{ChildJob, Quirks};
 use crate::resource::{NameRule, Origin, Resource, Subresource, Verb};
-
-pub use group::{group_manifest, is_extra, name_of};
-pub use rollout::Rollout;
-pub use show::{Counts, GROUPS};
 
 const WRITTEN: &[Verb] = &[Verb::Get, Verb::Patch, Verb::Update];
 
@@ -47,10 +46,8 @@ pub static KIND: StoredKind = StoredKind {
         validate: validate::validate,
         quirks: Quirks {
             has_pod_templates: true,
-            job_template: Some(JobTemplate {
-                kind: kinds::JOB_SET,
-                field: None,
-                manifest: |set| group_manifest(set, 0),
+            child_jobs: Some(|set| {
+                vec![ChildJob { kind: kinds::JOB_SET, field: None, manifest: group_manifest(set, 0) }]
             }),
             ..Quirks::NONE
         },

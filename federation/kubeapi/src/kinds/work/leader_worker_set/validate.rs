@@ -7,6 +7,7 @@ use super::rollout::surges;
 use crate::field::FieldError;
 use crate::kinds::fields::at::At;
 use crate::kinds::stored::job_files;
+use crate::kinds::stored::warning::Warning;
 use crate::kinds::work::job;
 
 const RESTART_POLICIES: [&str; 4] =
@@ -62,11 +63,8 @@ pub(super) fn validate(object: &Value, old: Option<&Value>) -> Vec<FieldError> {
 }
 
 /// Warns that exclusive topology is only partly supported.
-pub(super) fn warnings(object: &Value) -> Vec<String> {
+pub(super) fn warnings(object: &Value) -> Vec<Warning> {
     let annotations = At::root(object, "").down(&["metadata", "annotations"]);
-    let exclusive = annotations.field(EXCLUSIVE).is_set();
-    exclusive
-        .then(|| format!("{EXCLUSIVE} keeps each group together; groups may share the place"))
-        .into_iter()
-        .collect()
+    let warning = Warning::from(format!("{EXCLUSIVE} keeps each group together; groups may share the place"));
+    Vec::from_iter(annotations.field(EXCLUSIVE).is_set().then_some(warning))
 }

@@ -20,6 +20,7 @@ mod tests;
 
 use crate::kinds::stored::kind::StoredKind;
 use crate::kinds::stored::opaque::NAMESPACED;
+use crate::quirks::Quirks;
 use crate::resource::{Origin, Resource, Subresource};
 
 pub(crate) static KIND: StoredKind = StoredKind {
@@ -35,11 +36,12 @@ pub(crate) static KIND: StoredKind = StoredKind {
         origin: Origin::Custom,
         default: default::default,
         validate: validate::validate,
+        quirks: Quirks { pod_controller: Some(("ray.io/v1", "RayCluster")), ..Quirks::NONE },
         ..NAMESPACED
     },
     read: |object| {
         let mut reading = as_job_set::as_job_set(object).read()?;
-        reading.warnings.extend(validate::warning(object));
+        reading.warnings.extend(validate::warning(object).map(Into::into));
         Ok(reading)
     },
     show: show::show,

@@ -233,7 +233,7 @@ fn what_is_wrong_is_told_by_the_fields_that_people_wrote() {
 #[test]
 fn warnings_name_the_fields_of_the_file() {
     let admitted = admit(&KIND, decoded(&KIND, RAY_JOB), None).expect("it follows the rules");
-    let fields = admitted.warnings.iter().map(|warning| warning.split(' ').next().unwrap_or_default());
+    let fields = admitted.warnings.iter().map(|warning| warning.field.as_deref().unwrap_or_default());
     expect![[r#"
         spec.rayClusterSpec.headGroupSpec.template.spec.containers[0].image
         spec.rayClusterSpec.workerGroupSpecs[0].template.spec.containers[0].image

@@ -21,15 +21,15 @@ const OWN_WORDS: [(&str, &str); 3] = [
     ("spec.template.spec.containers[0]", "spec.trainer"),
     ("spec.parallelism", "spec.trainer.numNodes"),
 ];
-const IMAGE: &str = "spec.trainer.image ";
+const IMAGE: &str = "spec.trainer.image";
 
 /// Reads a validated TrainJob.
 pub(super) fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
     let Reading { spec, warnings } = as_job_set(object).read().map_err(in_own_words)?;
     let has_image = At::root(object, "").down(&["spec", "trainer", "image"]).is_set();
-    let warnings = warnings.iter().map(|warning| own_field(warning));
+    let warnings = warnings.into_iter().map(|warning| warning.map_field(own_field));
     // Do not warn about the runtime's image, which the TrainJob's author did not set.
-    let warnings = warnings.filter(|warning| has_image || !warning.starts_with(IMAGE)).collect();
+    let warnings = warnings.filter(|warning| has_image || warning.field.as_deref() != Some(IMAGE)).collect();
     Ok(Reading { spec, warnings })
 }
 

@@ -17,14 +17,14 @@ mod validate;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use runtime::{NODE, STEP, bundled_runtimes, is_trainer};
+
 use crate::field::FieldError;
 use crate::kinds::fields::at::At;
 use crate::kinds::stored::kind::StoredKind;
 use crate::kinds::stored::opaque::NAMESPACED;
 use crate::quirks::{Quirks, RuntimeCopy};
 use crate::resource::{Origin, Resource, Subresource};
-
-pub(crate) use runtime::{NODE, STEP, bundled_runtimes, is_trainer};
 
 /// Returns an error if a runtime's `mlPolicy` names an unsupported framework.
 pub(crate) fn cannot_start(policy: &At<'_>) -> Option<FieldError> {
@@ -52,6 +52,7 @@ pub(crate) static KIND: StoredKind = StoredKind {
                 take: runtime::take_runtime,
                 keep: runtime::keep_runtime,
             }),
+            pod_controller: Some(("batch/v1", "Job")),
             ..Quirks::NONE
         },
         ..NAMESPACED

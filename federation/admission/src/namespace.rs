@@ -1,0 +1,57 @@
+//! Gives a new object what its namespace prescribes: the defaults of its LimitRanges, and its queue.
+
+use std::sync::Arc;
+
+use muster_core::State;
+use muster_kubeapi::kinds::{NamespaceRules, StoredKind, label_with_queue, queue_name, resume_for_queue};
+use muster_model::{Object, Uid, mutant};
+use serde_json::Value;
+
+use crate::metadata::meta_of;
+
+/// Completes an object that a reconciler creates. It keeps the spelling of its owner's template, with which the reconciler
+/// compares it later.
+pub fn complete_child(state: &State, kind: &StoredKind, namespace: &str, uid: Uid, object: &mut Value) {
+    set_uid(object, uid);
+    set_limits(state, kind, namespace, object);
+    enter_queue(state, kind, namespace, object);
+}
+
+pub fn enter_queue(state: &State, kind: &StoredKind, namespace: &str, object: &mut Value) {
+    if mutant!(children_lack_the_default_queue) {
+        return;
+    }
+    resume(state, kind, namespace, object);
+    label(state, kind, namespace, object);
+}
+
+pub fn set_uid(object: &mut Value, uid: Uid) {
+    if let Some(metadata) = meta_of(object) {
+        metadata.insert("uid".to_owned(), Value::String(uid.to_string()));
+    }
+}
+
+/// Returns the LimitRanges, ResourceQuotas and priority classes of a state.
+pub fn namespace_rules(state: &State) -> NamespaceRules<impl Fn(&str, &str) -> Vec<Arc<Object>>> {
+    let list = move |kind: &str, namespace: &str| state.in_namespace(kind, namespace);
+    NamespaceRules { level: state.feature_level(), list }
+}
+
+pub fn set_limits(state: &State, kind: &StoredKind, namespace: &str, object: &mut Value) {
+    namespace_rules(state).set_defaults(&kind.resource, namespace, object);
+}
+
+/// Resumes a job that was suspended for its queue, as files for Kueue expect.
+pub fn resume(state: &State, kind: &StoredKind, namespace: &str, object: &mut Value) {
+    let is_suspended = object.pointer(kind.resource.quirks.suspend_pointer) == Some(&Value::Bool(true));
+    if is_suspended && state.quotas().queue_for(namespace, queue_name(object)).is_some() {
+        resume_for_queue(&kind.resource, object, None);
+    }
+}
+
+/// Labels a job that names no queue with its namespace's default queue.
+pub fn label(state: &State, kind: &StoredKind, namespace: &str, object: &mut Value) {
+    if let Some(queue) = state.quotas().queue_for(namespace, None) {
+        label_with_queue(&kind.resource, object, &queue);
+    }
+}

@@ -1,0 +1,125 @@
+//! What a member can do with pods. The hub decides by this, and never by the name of a member's backend.
+
+use crate::{Backend, Cluster, GpuSource};
+
+/// One thing that a member can do. Its position is its stored bit, so new ones come last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Capability {
+    /// Its pods run real programs.
+    Programs,
+    /// Its containers run from their images.
+    Images,
+    /// It honours every field of a pod template, and objects such as NetworkPolicies.
+    AllPodFields,
+    /// It enforces limits on CPU and memory.
+    Limits,
+    /// The pods of one namespace cannot read the files of another.
+    Isolation,
+    /// Its Nodes are machines of their own, which can be added, and outlive the agent's.
+    SeveralNodes,
+    /// It has an API server, through which single Nodes can be cordoned and single pods evicted.
+    NodeControl,
+    /// It knows the vendor of its GPUs, and not only their product.
+    GpuVendors,
+    /// It runs commands in its pods.
+    Exec,
+    /// Its pods get working folders, and can leave outputs.
+    Files,
+}
+
+/// A set of capabilities. It keeps the bits of newer agents.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Capabilities(pub u64);
+
+impl Capabilities {
+    /// Returns the set of these capabilities.
+    pub const fn of(all: &[Capability]) -> Capabilities {
+        let mut bits = 0;
+        let mut position = 0;
+        while position < all.len() {
+            bits |= 1 << all[position] as u64;
+            position += 1;
+        }
+        Capabilities(bits)
+    }
+
+    /// Whether the set includes a capability.
+    pub fn has(self, capability: Capability) -> bool {
+        self.0 & Capabilities::of(&[capability]).0 != 0
+    }
+
+    /// Adds or removes one capability.
+    #[must_use]
+    pub fn with(self, capability: Capability, is_given: bool) -> Capabilities {
+        let bit = Capabilities::of(&[capability]).0;
+        Capabilities(if is_given { self.0 | bit } else { self.0 & !bit })
+    }
+
+    /// Returns the capabilities that this version knows.
+    pub fn iter(self) -> impl Iterator<Item = Capability> {
+        Capability::ALL.into_iter().filter(move |capability| self.has(*capability))
+    }
+}
+
+impl Backend {
+    /// Returns the usual capabilities of members with this backend.
+    pub const fn capabilities(self) -> Capabilities {
+        match self {
+            Backend::Simulated => Capabilities(0),
+            Backend::Process => {
+                Capabilities::of(&[Capability::Programs, Capability::Exec, Capability::Files])
+            }
+            Backend::Kubernetes => Capabilities::of(&[
+                Capability::Programs,
+                Capability::Images,
+                Capability::AllPodFields,
+                Capability::Limits,
+                Capability::Isolation,
+                Capability::SeveralNodes,
+                Capability::NodeControl,
+                Capability::GpuVendors,
+                Capability::Exec,
+                Capability::Files,
+            ]),
+        }
+    }
+}
+
+impl Cluster {
+    /// Returns the capabilities that the member has reported. Without a report, as from an older agent, they are those of its
+    /// backend.
+    pub fn capabilities(&self) -> Capabilities {
+        if self.status.capabilities.is_set() {
+            return *self.status.capabilities;
+        }
+        let usual = self.spec.backend.capabilities();
+        // A `Cluster` that was written by hand may omit its backend. Stored entries were applied by exactly this rule.
+        match self.status.gpu_source {
+            GpuSource::Kubernetes => {
+                usual.with(Capability::AllPodFields, true).with(Capability::SeveralNodes, true)
+            }
+            GpuSource::Nvml | GpuSource::Simulated => usual,
+        }
+    }
+
+    /// Whether [`Cluster::capabilities`] includes this one.
+    pub fn has(&self, capability: Capability) -> bool {
+        self.capabilities().has(capability)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Added, ClusterSpec, ClusterStatus, Location};
+
+    #[test]
+    fn a_report_replaces_the_capabilities_of_the_backend() {
+        let location = Location { provider: "onprem".into(), region: "berlin".into(), zone: None };
+        let mut member = Cluster { spec: ClusterSpec::new(location), status: ClusterStatus::default() };
+        assert!(member.has(Capability::Exec) && !member.has(Capability::Images));
+
+        member.status.capabilities = Added(Capabilities::of(&[Capability::Images]));
+        assert_eq!(Vec::from_iter(member.capabilities().iter()), [Capability::Images]);
+    }
+}

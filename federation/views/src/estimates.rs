@@ -1,0 +1,64 @@
+//! Words the forecast of a job's start.
+
+use muster_api::forecast::Estimate;
+use muster_forecast::estimate::{Interval, Outlook, Start, Unknown};
+use muster_model::{DurationMs, TimeMs};
+
+pub fn worded(outlook: &Outlook, interval: impl Fn(TimeMs) -> Interval, now: TimeMs) -> Estimate {
+    match outlook {
+        Outlook::Starts(start) => of_start(start, interval(start.at), now),
+        Outlook::LaterThan(time) => Estimate {
+            summary: format!("later than {} from now", time_until(*time, now).short()),
+            later_than: Some(time.to_string()),
+            ..Estimate::default()
+        },
+        Outlook::Unknown(reason) => unknown(*reason),
+    }
+}
+
+pub fn unknown(reason: Unknown) -> Estimate {
+    Estimate { summary: "unknown".to_owned(), unknown: Some(reason.to_string()), ..Estimate::default() }
+}
+
+fn of_start(start: &Start, interval: Interval, now: TimeMs) -> Estimate {
+    let Interval { earliest, latest, checked, hits } = interval;
+    let summary = match time_until(start.at, now) {
+        DurationMs(0) => "now".to_owned(),
+        wait => format!(
+            "in about {} (80%: {} to {})",
+            wait.short(),
+            time_until(earliest, now).short(),
+            time_until(latest, now).short()
+        ),
+    };
+    let end = start.end.map_or_else(
+        || "after the forecast".to_owned(),
+        |end| format!("in about {}", time_until(end, now).short()),
+    );
+    let priced = start.cost.zip(start.basis);
+    Estimate {
+        summary,
+        start: Some(start.at.max(earliest).to_string()),
+        earliest: Some(earliest.to_string()),
+        latest: Some(latest.to_string()),
+        end: start.end.map(|end| end.to_string()),
+        cost: start.cost.map(|cost| cost.to_string()),
+        end_summary: priced.map(|(cost, basis)| format!("{end}, for {}, judging by {basis}", cost.dollars())),
+        checked,
+        hits,
+        ..Estimate::default()
+    }
+}
+
+/// Rounds the time until a moment, so that it does not look more exact than it is.
+fn time_until(time: TimeMs, now: TimeMs) -> DurationMs {
+    let ms = time.since(now).0;
+    let unit = 1000
+        * match ms / 60_000 {
+            0..2 => 1,
+            2..120 => 60,
+            120..600 => 600,
+            600.. => 3600,
+        };
+    DurationMs(ms.saturating_add(unit / 2) / unit * unit)
+}

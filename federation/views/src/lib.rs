@@ -1,0 +1,31 @@
+//! Turns the hub's state into the answers of Muster's own API, as one user may see them.
+//!
+//! ```text
+//!  State, reports of the planner and of members, the time, the user's rights --> a type of muster_api
+//! ```
+//!
+//! Reasons arrive as values and become words here, once. This crate has no clock and no I/O: the controller reads the
+//! request, gathers the inputs, and sends the answer.
+
+pub mod audit;
+pub mod console;
+pub mod counts;
+pub mod estimates;
+pub mod game_days;
+pub mod gpu_use;
+pub mod idle;
+pub mod listing;
+pub mod models;
+pub mod names;
+pub mod past;
+pub mod plan;
+pub mod pools;
+pub mod prices;
+pub mod queues;
+pub mod services;
+pub mod silence;
+pub mod top;
+mod viewer;
+pub mod why;
+
+pub use viewer::Viewer;
