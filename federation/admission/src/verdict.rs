@@ -26,7 +26,7 @@ pub struct Accepted {
     pub warnings: Vec<Warning>,
 }
 
-/// What the caller must do, whether the request is accepted or not.
+/// The warnings, audit records and reads of a decision. The caller handles them for refused requests too.
 #[derive(Debug, Default)]
 pub struct Effects {
     /// The broken rules of Pod Security and policies that only warn.

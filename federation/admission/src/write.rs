@@ -18,7 +18,7 @@ pub struct Write<'a> {
     pub tracking: Tracking,
 }
 
-/// What a write starts from.
+/// The object's state before a write: absent, or stored.
 pub enum Base<'a> {
     /// The write creates an object.
     New { uid: Uid, idempotency: Option<DocumentHash> },

@@ -137,7 +137,7 @@ words! {
     UseSource {
         Nvml: "nvml", DcgmExporter: "dcgm-exporter", AmdExporter: "amd-exporter", Simulated: "simulated",
     }
-    /// What a rule does with an idle job.
+    /// The action that an idle rule takes when a job's time is up.
     IdleAction { Report: "Report", Suspend: "Suspend", Delete: "Delete" }
     /// The progress of an idle job towards the action of its rule.
     IdleState { Idle: "Idle", Warned: "Warned", Postponed: "Postponed", Due: "Due" }
@@ -153,9 +153,9 @@ words! {
     GameDayVerdict {
         Passed: "Passed", Failed: "Failed", Inconclusive: "Inconclusive", Aborted: "Aborted",
     }
-    /// What a fault is expected to do to a job.
+    /// The effect of a fault on a job, as a game day's plan predicts it.
     PredictedOutcome { RunsOn: "RunsOn", Restarts: "Restarts", Fails: "Fails" }
-    /// What a game day has done to a job.
+    /// The effect of a game day on a job, as its report records it.
     Fate {
         Unharmed: "Unharmed", Recovered: "Recovered", Failed: "Failed", RanTwice: "RanTwice",
         Excused: "Excused", Exposed: "Exposed", Stopped: "Stopped",

@@ -1,4 +1,4 @@
-//! What a member can do with pods. The hub decides by this, and never by the name of a member's backend.
+//! A member's capabilities, such as images and exec. The hub checks these instead of the backend's name.
 
 use crate::{Backend, Cluster, GpuSource};
 

@@ -8,8 +8,9 @@ use crate::client::Api;
 
 const RESOURCES: &str = "/spec/template/spec/containers/0/resources";
 
-/// Sets a limit to its request where the namespace would refuse the job without it. A user who may not read the namespace's
-/// rules gets the hub's refusal instead.
+/// Copies the CPU and memory requests into the limits, where a LimitRange or ResourceQuota needs that.
+///
+/// Rules that cannot be listed count as absent. The hub still enforces them, and refuses the job if it needs a limit.
 pub async fn add(api: &Api, manifest: &mut Value) {
     let (ranges, quotas) = tokio::join!(list(api, "limitranges"), list(api, "resourcequotas"));
     if let Some(resources) = manifest.pointer_mut(RESOURCES) {

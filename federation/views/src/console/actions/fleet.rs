@@ -83,7 +83,7 @@ pub fn of_queue(asker: &Asker<'_>, state: &State, object: &Object) -> Vec<Offere
     StopPolicy::ALL.into_iter().filter(|wanted| *wanted != policy).map(set).collect()
 }
 
-/// What a user can do about a game day.
+/// The action that a game day offers in its current phase.
 pub enum GameDayOffer {
     Nothing,
     Abort(Box<OfferedAction>),

@@ -18,7 +18,7 @@ const AFFECTED_MAX: usize = 50;
 /// The user who gets the offers.
 pub struct Asker<'a> {
     pub principal: Principal,
-    /// What the user may list.
+    /// The objects that the user may list.
     pub visible: Visibility,
     /// Tells whether the user has a right.
     pub has: &'a (dyn Fn(&Action) -> bool + Sync),

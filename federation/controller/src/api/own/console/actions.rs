@@ -1,4 +1,4 @@
-//! The route of the console's actions. It gathers what the offers need from the planner, the members and dry runs.
+//! Serves the console's actions. `muster-views` builds them; this module supplies plans, Nodes, pods and dry runs.
 
 use muster_api::actions::{ActionList, OfferedAction};
 use muster_api::routes;
