@@ -19,6 +19,9 @@ pub fn check_children(state: &State, user: &User<'_>, new: &Candidate<'_>) -> Re
         if files.needs_support() {
             check_level(level::FILES, state.feature_level())?;
         }
+        if files.checkpoint.is_some() {
+            check_level(level::CHECKPOINT_DIRS, state.feature_level())?;
+        }
         let Some(workdir) = files.workdir else { continue };
         let is_known = old_files.iter().any(|old| old.workdir == files.workdir);
         // A dry run has sent no folder.

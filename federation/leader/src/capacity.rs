@@ -55,6 +55,9 @@ impl CapacityTracker {
         if level < level::FILES {
             change.file_support = FileSupport::default();
         }
+        if level < level::DIRECT_DATA {
+            *change.capabilities = change.capabilities.with(muster_model::Capability::DirectFiles, false);
+        }
         if level < level::CAPABILITIES {
             change.capabilities = muster_model::Added::default();
         }

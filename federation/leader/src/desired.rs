@@ -85,6 +85,7 @@ fn desired(object: &Object, job: &Job, attempt: &Attempt, now: TimeMs) -> Desire
         active_deadline_left: job.spec.active_deadline.map(left),
         checkpoint: attempt.checkpoint.clone(),
         data: attempt.assignment.data.iter().map(|need| need.data.clone()).collect(),
+        direct_data: attempt.assignment.data.iter().filter_map(muster_model::DataNeed::direct).collect(),
     }
 }
 

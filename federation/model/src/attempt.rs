@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use crate::{
     Assignment, Checkpoint, ChildProgress, CostMeter, DurationMs, Epoch, FinishReason, Incarnation, Key,
-    MicroUsd, PlacementSpec, PodClaim, RentedGpus, Silence, StopReason, TimeMs, Uid, UseTotals,
+    MicroUsd, PlacementSpec, PodClaim, RentedGpus, SavedProgress, Silence, StopReason, TimeMs, Uid,
+    UseTotals,
 };
 
 /// An attempt that may be alive.
@@ -34,6 +35,8 @@ pub struct Attempt {
     pub meter: Option<Box<CostMeter>>,
     /// The attempt's GPUs that burst pools rent. They are recorded because the labels of a lost Node vanish with it.
     pub rented: Vec<RentedGpus>,
+    /// Set for a job with a checkpoint folder, whose checkpoints the hub sees.
+    pub progress: Option<SavedProgress>,
 }
 
 impl Attempt {
@@ -51,6 +54,7 @@ impl Attempt {
             silence: None,
             meter: None,
             rented: Vec::new(),
+            progress: None,
         }
     }
 
@@ -71,9 +75,19 @@ impl Attempt {
     /// Returns the time of its last checkpoint before `at`, or else of its start. A silent member is assumed to save nothing.
     pub fn saved_until(&self, at: TimeMs) -> Option<TimeMs> {
         let start = self.state.started()?;
+        if let Some(progress) = self.progress {
+            return Some(progress.until.min(at).max(start));
+        }
         let Some(checkpoint) = &self.checkpoint else { return Some(start) };
         let heard_until = self.silence.as_ref().map_or(at, |silence| silence.since.min(at));
         Some(start.plus(checkpoint.saved(heard_until.since(start))))
+    }
+
+    /// Returns the run time that its stored checkpoints hold, if the hub sees them.
+    pub fn stored_work(&self) -> Option<DurationMs> {
+        let progress = self.progress?;
+        let covered = self.state.started().map_or(DurationMs(0), |start| progress.until.since(start));
+        Some(DurationMs(covered.0.saturating_sub(progress.lost.0)))
     }
 
     /// Whether the hub has asked the member to end the attempt.
@@ -83,9 +97,12 @@ impl Attempt {
 }
 
 impl PlacementSpec {
-    /// Returns the work that an attempt's checkpoints hold at `at`. Only whole intervals count, because the hub cannot know
-    /// whether a job saves its work when it is signalled.
+    /// Returns the work that an attempt's checkpoints hold at `at`. Of checkpoints that the hub does not see,
+    /// only whole intervals count, because a job may not save its work when it is signalled.
     pub fn saved_by(&self, attempt: &Attempt, at: TimeMs) -> DurationMs {
+        if let Some(stored) = attempt.stored_work() {
+            return stored;
+        }
         let Some((checkpoint, started)) = self.checkpoint.as_ref().zip(attempt.state.started()) else {
             return DurationMs(0);
         };
@@ -112,6 +129,7 @@ impl Hash for Attempt {
             silence,
             meter,
             rented,
+            progress,
         } = self;
         (epoch, assignment, granted_at, incarnation, state).hash(hasher);
         if let Some(checkpoint) = checkpoint {
@@ -128,6 +146,9 @@ impl Hash for Attempt {
         }
         if meter.is_some() || !rented.is_empty() {
             (meter, rented).hash(hasher);
+        }
+        if let Some(progress) = progress {
+            progress.hash(hasher);
         }
     }
 }

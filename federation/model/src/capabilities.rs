@@ -25,6 +25,8 @@ pub enum Capability {
     Exec,
     /// Its pods get working folders, and can leave outputs.
     Files,
+    /// Its pods fetch and store large files themselves, so the agent needs no room for them.
+    DirectFiles,
 }
 
 /// A set of capabilities. It keeps the bits of newer agents.

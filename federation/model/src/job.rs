@@ -55,6 +55,8 @@ pub struct Job {
     pub arrival: Added<Revision>,
     /// The outputs that members could not store. A job with such a record is deleted only on request.
     pub missing_outputs: Vec<MissingOutputs>,
+    /// The measured checkpoints and the lost work of a job with a checkpoint folder.
+    pub checkpoints: Option<Arc<crate::CheckpointRecord>>,
 }
 
 /// Skips empty newer fields, so that state digests of older versions stay valid.
@@ -79,6 +81,7 @@ impl Hash for Job {
             idle,
             arrival,
             missing_outputs,
+            checkpoints,
         } = self;
         (spec, phase, attempt, start_time, pods, completed_indexes, index_failures, children).hash(state);
         (attempts, queued_at, suspension_changed).hash(state);
@@ -97,6 +100,9 @@ impl Hash for Job {
         arrival.hash(state);
         if !missing_outputs.is_empty() {
             missing_outputs.hash(state);
+        }
+        if let Some(checkpoints) = checkpoints {
+            checkpoints.hash(state);
         }
     }
 }
@@ -124,6 +130,7 @@ impl Job {
             idle: None,
             arrival: Added::default(),
             missing_outputs: Vec::new(),
+            checkpoints: None,
         };
         job.complete_if_empty(now);
         job

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::{ContentDigest, setup_words};
+use crate::{Added, CheckpointDir, ContentDigest, setup_words};
 
 /// The files that travel with a job. They apply to the first container of each pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -13,6 +13,8 @@ pub struct JobFiles {
     pub setup: Option<Arc<str>>,
     /// Whether outputs are stored.
     pub outputs: Option<Outputs>,
+    /// The folder that is restored before each start, and stored at each interval.
+    pub checkpoint: Added<Option<CheckpointDir>>,
 }
 
 /// How much a job depends on its outputs.
@@ -44,7 +46,10 @@ impl JobFiles {
 
     /// Whether the job would go wrong on a member that ignores these settings.
     pub fn needs_support(&self) -> bool {
-        self.workdir.is_some() || self.setup.is_some() || self.outputs == Some(Outputs::Required)
+        self.workdir.is_some()
+            || self.setup.is_some()
+            || self.checkpoint.is_some()
+            || self.outputs == Some(Outputs::Required)
     }
 
     /// Returns the words to put before a container's command, before `$(NAME)` is expanded in it.

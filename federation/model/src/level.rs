@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// The highest level that this version supports. An entry that needs more stops the replica.
-pub const FEATURE_LEVEL: u32 = 39;
+pub const FEATURE_LEVEL: u32 = 42;
 
 /// Members whose clocks drift get a condition.
 pub const DRIFT_ALARMS: u32 = 1;
@@ -130,6 +130,12 @@ pub const PREEMPTED_VICTIMS: u32 = 37;
 pub const VICTIMS_FREE_QUOTA: u32 = 38;
 /// Members report their capabilities.
 pub const CAPABILITIES: u32 = 39;
+/// Pods fetch the datasets that their member's cache cannot hold.
+pub const DIRECT_DATA: u32 = 40;
+/// Jobs have checkpoint folders, whose checkpoints are trees.
+pub const CHECKPOINT_DIRS: u32 = 41;
+/// Queues protect their jobs from preemption for a minimum run time.
+pub const MIN_RUNTIME: u32 = 42;
 
 /// Returns the feature level needed to apply a command. Above 0, the proposer must have seen that level committed.
 pub fn level_of(command: &Command) -> u32 {
@@ -166,6 +172,9 @@ pub fn level_of(command: &Command) -> u32 {
         Command::Reprice(_) => LIVE_COSTS,
         Command::Tree(command) => level_of_tree(command),
         Command::Model(_) => MODELS,
+        Command::Adopt(adopt) if adopt.held.iter().any(|held| has_direct_data(&held.assignment)) => {
+            DIRECT_DATA
+        }
         Command::Adopt(adopt) if adopt.capacity.capabilities.is_set() => CAPABILITIES,
         Command::ChangeCapacity(change) if change.capabilities.is_set() => CAPABILITIES,
         Command::Adopt(adopt) if !adopt.capacity.file_support.is_empty() => FILES,
@@ -223,6 +232,7 @@ pub fn agent_level_of(spec: &JobSpec) -> u32 {
         (spec.rules.checkpoint_layout.is_some() || spec.rules.checkpoint_has_kind, CHECKPOINT_FOLDERS),
         (spec.rules.serving.is_some(), DEPLOYMENTS),
         (spec.rules.files.as_ref().is_some_and(|files| files.needs_support()), FILES),
+        (spec.checkpoint_dir().is_some(), CHECKPOINT_DIRS),
         (!spec.rules.models.is_empty(), MODELS),
         (spec.constraints.device_claims.iter().any(|claim| claim.spec.is_some()), DEVICE_CLAIMS),
     ])
@@ -251,15 +261,21 @@ fn level_of_report(report: &AttemptReport) -> u32 {
 }
 
 fn level_of_tree(command: &TreeCommand) -> u32 {
-    if matches!(command, TreeCommand::Unstored(_)) {
-        return KEPT_OUTPUTS;
+    let open = match command {
+        TreeCommand::Open(open) => open,
+        TreeCommand::Unstored(_) => return KEPT_OUTPUTS,
+        TreeCommand::Checkpoints(_) => return CHECKPOINT_DIRS,
+        TreeCommand::Renew(_) | TreeCommand::Commit(_) | TreeCommand::Remove(_) => return FILES,
+    };
+    match &open.purpose {
+        TreePurpose::Checkpoint(_) => CHECKPOINT_DIRS,
+        TreePurpose::Bucket(source) if *source.is_object => DATA_VERSIONS,
+        TreePurpose::Output(output) if output.details.is_set() => KEPT_OUTPUTS,
+        TreePurpose::Output(output) if output.inputs.is_set() => MODELS,
+        TreePurpose::Folder | TreePurpose::Bucket(_) | TreePurpose::Relay(_) | TreePurpose::Output(_) => {
+            FILES
+        }
     }
-    let TreeCommand::Open(open) = command else { return FILES };
-    if matches!(&open.purpose, TreePurpose::Bucket(source) if *source.is_object) {
-        return DATA_VERSIONS;
-    }
-    let TreePurpose::Output(output) = &open.purpose else { return FILES };
-    highest([(output.inputs.is_set(), MODELS), (output.details.is_set(), KEPT_OUTPUTS)]).max(FILES)
 }
 
 fn level_of_idle(step: &IdleStep) -> u32 {
@@ -331,6 +347,7 @@ fn level_of_spec(spec: &Spec) -> u32 {
     match spec {
         Spec::Job(spec) => level_of_job(spec).max(spec.inline_placement().map_or(0, level_of_placement)),
         Spec::Placement(spec) => level_of_placement(spec),
+        Spec::Quota(crate::QuotaSpec::ClusterQueue(queue)) if queue.min_runtime.is_set() => MIN_RUNTIME,
         Spec::Quota(_) | Spec::Budget(_) => QUEUES,
         Spec::ResourceQuota(_) => RESOURCE_QUOTAS,
         Spec::Notifier(spec) if spec.topics.contains(&NotifierTopic::Outputs) => KEPT_OUTPUTS,
@@ -356,6 +373,7 @@ fn level_of_job(spec: &JobSpec) -> u32 {
         (!spec.constraints.is_empty(), CONSTRAINTS),
         (spec.rules.serving.is_some(), DEPLOYMENTS),
         (spec.rules.files.is_some(), FILES),
+        (spec.checkpoint_dir().is_some(), CHECKPOINT_DIRS),
         (!spec.rules.models.is_empty(), MODELS),
         (!spec.constraints.data_versions.is_empty(), DATA_VERSIONS),
         (!spec.constraints.pod_traits.is_empty(), RESOURCE_QUOTAS),
@@ -407,9 +425,14 @@ fn level_of_plan(plan: &Plan) -> u32 {
     let features = [
         (!plan.exchanges.is_empty(), CLAIM_EXCHANGES),
         (is_charged, QUEUES),
+        (plan.assignments.iter().any(|(.., assignment)| has_direct_data(assignment)), DIRECT_DATA),
         (has_store_legs || !plan.prefetches.is_empty(), FILES),
     ];
     costs.fold(highest(features), u32::max)
+}
+
+fn has_direct_data(assignment: &Assignment) -> bool {
+    assignment.data.iter().any(|need| need.direct_bytes.is_set())
 }
 
 fn uses_store(assignment: &Assignment) -> bool {

@@ -20,7 +20,9 @@ mod billing;
 mod budget;
 mod burst;
 mod capabilities;
+mod checkpoint_dir;
 mod checkpoint_layout;
+mod checkpoint_slots;
 mod child_jobs;
 mod claimed_gpus;
 mod cluster;
@@ -106,6 +108,10 @@ pub use burst::{
     TerminatedMachines, Termination,
 };
 pub use capabilities::{Capabilities, Capability};
+pub use checkpoint_dir::{
+    CheckpointDir, CheckpointProblem, CheckpointRecord, CheckpointSource, CheckpointWriter, LostWork,
+    MeasuredCheckpoint, ReportCheckpoints, SavedProgress, SlotEnd, StoredCheckpoint,
+};
 pub use child_jobs::{
     ChildFailureAction, ChildFailurePolicy, ChildFailureRule, ChildJob, ChildJobs, ChildProgress, ChildSet,
     ChildSuccess, PodLabel, PodNetwork, StartAfter,
@@ -204,8 +210,9 @@ pub use stop::{RuleScope, StopCause, StopEffects, StopReason};
 pub use taint::{Taint, TaintEffect, Toleration};
 pub use time::{DurationMs, TimeMs};
 pub use transfer::{
-    DataCopy, DataFetch, DataNeed, DataReport, DataUse, Dataset, EarlierVersion, HeldCopy, Prefetch,
-    ReportData, Transfer, TransferNews, TransferOrder, TransferPhase, TransferProgress, TransferTask,
+    DataCopy, DataFetch, DataNeed, DataReport, DataUse, Dataset, DirectData, EarlierVersion, HeldCopy,
+    Prefetch, ReportData, Transfer, TransferNews, TransferOrder, TransferPhase, TransferProgress,
+    TransferTask,
 };
 pub use tree::{
     BucketSource, CommitUpload, Inputs, OpenUpload, Output, OutputDetails, Relay, RemoveTree, Tree,

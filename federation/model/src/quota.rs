@@ -101,6 +101,8 @@ pub struct ClusterQueue {
     pub fungibility: Fungibility,
     /// The names of its admission checks. The hub serves none, so any of them makes the queue inactive.
     pub checks: Vec<Arc<str>>,
+    /// How long each attempt of this queue's jobs is safe from preemption.
+    pub min_runtime: crate::Added<crate::DurationMs>,
 }
 
 /// The state of a queue's stop switch.

@@ -161,12 +161,19 @@ pub struct DesiredAttempt {
     pub checkpoint: Option<Arc<Checkpoint>>,
     /// Datasets that the pods read. No pod starts until full copies are present.
     pub data: Vec<DataUse>,
+    /// Those of the datasets that each pod fetches itself.
+    pub direct_data: Vec<crate::DirectData>,
 }
 
 impl DesiredAttempt {
     /// Returns why the attempt shall end.
     pub fn stop_cause(&self) -> Option<StopCause> {
         Some(StopCause::of_order(self.stop?, self.is_stopped_by_queue))
+    }
+
+    /// Returns one of its datasets if each pod fetches it.
+    pub fn direct(&self, data: &DataUse) -> Option<crate::DirectData> {
+        self.direct_data.iter().copied().find(|direct| direct.digest == data.digest)
     }
 
     /// Returns the uid of the job, also for a share.

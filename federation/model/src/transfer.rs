@@ -65,6 +65,29 @@ pub struct DataNeed {
     pub data: DataUse,
     /// The planned fetch; `None` if the data is present or in transit.
     pub fetch: Option<DataFetch>,
+    /// The dataset's size, if each pod fetches it from the store and the member keeps no copy.
+    pub direct_bytes: crate::Added<Option<u64>>,
+}
+
+/// A dataset that each pod fetches from the store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DirectData {
+    /// The dataset's digest.
+    pub digest: ContentDigest,
+    /// Its size.
+    pub bytes: u64,
+}
+
+impl DataNeed {
+    /// Creates the need for a copy on the member.
+    pub fn new(data: DataUse, fetch: Option<DataFetch>) -> DataNeed {
+        DataNeed { data, fetch, direct_bytes: crate::Added(None) }
+    }
+
+    /// Returns the dataset if each pod fetches it.
+    pub fn direct(&self) -> Option<DirectData> {
+        self.direct_bytes.map(|bytes| DirectData { digest: self.data.digest, bytes })
+    }
 }
 
 /// How the bytes that are missing get to a member.

@@ -3,6 +3,7 @@
 //! ```text
 //!  Open --> upload:ID --Commit--> sha256:DIGEST              a folder, a bucket's listing, or a relayed dataset
 //!                            `--> KIND:JOB:JOB_UID:SLOT:POD  the outputs of one pod
+//!                            `--> KIND:JOB:JOB_UID:checkpoint:SLOT:ROOT
 //! ```
 
 use std::sync::Arc;
@@ -37,6 +38,8 @@ pub enum TreePurpose {
     Relay(Relay),
     /// The output files and the log of a pod.
     Output(Output),
+    /// A job's checkpoint folder at one moment.
+    Checkpoint(crate::StoredCheckpoint),
 }
 
 /// A prefix in a team's own bucket.
@@ -117,6 +120,8 @@ pub enum TreeCommand {
     Remove(RemoveTree),
     /// Records the outputs of a job that a member could not store.
     Unstored(crate::ReportUnstored),
+    /// Records the failure of a pod with a checkpoint folder, or why its checkpoints are missing.
+    Checkpoints(crate::ReportCheckpoints),
 }
 
 /// The start of an upload.
@@ -185,6 +190,7 @@ impl TreePurpose {
             TreePurpose::Folder | TreePurpose::Bucket(_) => Key::tree(namespace, root),
             TreePurpose::Relay(relay) => Key::tree(namespace, relay.digest),
             TreePurpose::Output(output) => output.key(namespace),
+            TreePurpose::Checkpoint(checkpoint) => checkpoint.writer.key(root),
         }
     }
 }
@@ -227,6 +233,18 @@ impl Output {
     /// Returns the start of the names of a job's outputs, and of those of earlier jobs with its name.
     pub fn name_prefix(job: &Key) -> String {
         format!("{}:{}:", job.kind.as_str(), job.name)
+    }
+}
+
+impl crate::CheckpointWriter {
+    /// Returns the start of the names of the slot's trees.
+    pub fn name_prefix(&self) -> String {
+        format!("{}{}:checkpoint:{}:", Output::name_prefix(&self.job), self.job_uid, self.slot)
+    }
+
+    /// Returns the key of the slot's tree with this root. A repeated commit therefore adds no second tree.
+    pub fn key(&self, root: ContentDigest) -> Key {
+        Key::new(kinds::TREE, &self.job.namespace, &format!("{}{root}", self.name_prefix()))
     }
 }
 

@@ -31,6 +31,7 @@ words! {
     Capability {
         Programs: "programs", Images: "images", AllPodFields: "allPodFields", Limits: "limits", Isolation: "isolation",
         SeveralNodes: "severalNodes", NodeControl: "nodeControl", GpuVendors: "gpuVendors", Exec: "exec", Files: "files",
+        DirectFiles: "directFiles",
     }
     CostKind {
         Compute: "compute",

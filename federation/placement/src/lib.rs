@@ -55,5 +55,6 @@ pub use reason::queue::{Holder, QueueReport, Shortage};
 pub use reason::rejected::Rejected;
 pub use reason::smaller::{Dimension, SmallerRequest};
 pub use reason::split::{Limit, Part, Split};
+pub use reason::text::Bytes;
 pub use report::{ClusterReport, PlacementReport, Reserved, Verdict};
 pub use request::datasets::transfer_time;

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use muster_model::{
-    DesiredAttempt, DurationMs, Epoch, GpuModel, GrantPolicy, PartitionPolicy, PodClaim, StopReason,
+    ContentDigest, DesiredAttempt, DirectData, DurationMs, Epoch, GpuModel, GrantPolicy, PartitionPolicy,
+    PodClaim, StopReason,
 };
 
 use super::field::{FieldError, UNKNOWN_VALUE, convert, convert_all, id_bytes, log_forms, required, uid};
@@ -35,6 +36,7 @@ impl From<&DesiredAttempt> for pb::DesiredAttempt {
             index_failures: index_failures_form(&attempt.index_failures),
             children: child_progress_form(&attempt.children),
             data: forms(&attempt.data),
+            direct_data: attempt.direct_data.iter().map(Into::into).collect(),
         }
     }
 }
@@ -64,7 +66,24 @@ impl TryFrom<pb::DesiredAttempt> for DesiredAttempt {
             active_deadline_left: attempt.active_deadline_left_ms.map(DurationMs),
             checkpoint: log_forms(Vec::from_iter(attempt.checkpoint), "checkpoint")?.pop(),
             data: log_forms(attempt.data, "data")?,
+            direct_data: convert_all(attempt.direct_data, "direct_data")?,
         })
+    }
+}
+
+impl From<&DirectData> for pb::DirectData {
+    fn from(data: &DirectData) -> Self {
+        Self { digest: data.digest.0.to_vec().into(), bytes: data.bytes }
+    }
+}
+
+impl TryFrom<pb::DirectData> for DirectData {
+    type Error = FieldError;
+
+    fn try_from(data: pb::DirectData) -> Result<Self, FieldError> {
+        let digest =
+            data.digest[..].try_into().map_err(|_| FieldError::new("digest", "must have 32 bytes"))?;
+        Ok(Self { digest: ContentDigest(digest), bytes: data.bytes })
     }
 }
 

@@ -119,6 +119,7 @@ fn desired(epoch: u64, body_bytes: usize) -> DesiredAttempt {
             location: None,
         })),
         data: vec![data_use()],
+        direct_data: vec![DirectData { digest: ContentDigest([7; 32]), bytes: 9 }],
     }
 }
 

@@ -82,6 +82,7 @@ pub(super) fn job_form(job: &Job, share: &mut impl Share) -> pb::Job {
         idle: job.idle.form(),
         arrival: job.arrival.form(),
         missing_outputs: job.missing_outputs.form(),
+        checkpoints: job.checkpoints.form(),
         phase: Some(phase),
     }
 }
@@ -112,6 +113,7 @@ pub(super) fn read_job(form: pb::Job, shared: &impl Shared) -> Result<Job, Field
         idle: value("idle", form.idle)?,
         arrival: value("arrival", form.arrival)?,
         missing_outputs: value("missing_outputs", form.missing_outputs)?,
+        checkpoints: value("checkpoints", form.checkpoints)?,
         index_failures: value("index_failures", form.index_failures)?,
         children: value("children", form.children)?,
     })
@@ -146,6 +148,7 @@ impl Durable for Attempt {
             silence: self.silence.form(),
             meter: self.meter.form(),
             rented: self.rented.form(),
+            progress: self.progress.form(),
             state: Some(state),
         }
     }
@@ -173,6 +176,7 @@ impl Durable for Attempt {
             silence: value("silence", form.silence)?,
             meter: value("meter", form.meter)?,
             rented: value("rented", form.rented)?,
+            progress: value("progress", form.progress)?,
         })
     }
 }

@@ -29,7 +29,8 @@ pub(super) fn message<T: Durable>(field: &str, form: Option<T::Form>) -> Result<
 }
 
 /// Implements `Durable` for structs that map field by field; the form's field name may add a unit. `required` marks
-/// messages, which generated code always makes optional, and `or_zero` marks enums that may be absent.
+/// messages, which generated code always makes optional, `or_zero` marks enums that may be absent, and `added`
+/// marks an `Added<Option<T>>`.
 macro_rules! durable_structs {
     ($($model:ident => $form:ident { $($field:ident : $slot:ident $($required:ident)?),* $(,)? })*) => {$(
         impl $crate::log::durable::Durable for $model {
@@ -46,6 +47,8 @@ macro_rules! durable_structs {
     )*};
     (@form $value:expr,) => { $crate::log::durable::Durable::form(&$value) };
     (@form $value:expr, required) => { Some($crate::log::durable::Durable::form(&$value)) };
+    (@form $value:expr, added) => { $crate::log::durable::Durable::form(&$value.0) };
+    (@read $form:expr, $name:expr, added) => { muster_model::Added($crate::log::durable::value($name, $form)?) };
     (@form $value:expr, or_zero) => { $crate::log::durable::Durable::form(&$value).unwrap_or(0) };
     (@read $form:expr, $name:expr, or_zero) => { $crate::log::durable::value($name, Some($form).filter(|form| *form != 0))? };
     (@read $form:expr, $name:expr,) => { $crate::log::durable::value($name, $form)? };

@@ -19,6 +19,7 @@ mod attempts;
 mod billing;
 mod burst;
 mod chaos;
+mod checkpoints;
 mod child_jobs;
 mod clusters;
 mod commands;

@@ -45,6 +45,7 @@ durable_structs! {
         preemption: preemption required,
         fungibility: fungibility required,
         checks: checks,
+        min_runtime: min_runtime_ms,
     }
     Preemption => Preemption { within_queue: within_queue, reclaim: reclaim, borrow_up_to: borrow_up_to }
     Fungibility => Fungibility {

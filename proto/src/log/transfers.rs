@@ -23,7 +23,7 @@ durable_structs! {
     }
     HeldCopy => HeldCopy { dataset: dataset required, copy: copy required }
     DataUse => DataUse { dataset: dataset, version: version, digest: digest }
-    DataNeed => DataNeed { data: data required, fetch: fetch }
+    DataNeed => DataNeed { data: data required, fetch: fetch, direct_bytes: direct_bytes added }
     DataFetch => DataFetch { source: source, bytes: bytes, egress: egress_micro_usd, upload: upload_micro_usd }
     Prefetch => Prefetch { payer: payer required, target: target, need: need required }
     TransferProgress => TransferProgress {

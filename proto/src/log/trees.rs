@@ -60,7 +60,7 @@ durable_structs! {
     }
     CommitUpload => CommitUpload { upload: upload required, root: root, bytes: bytes }
     RemoveTree => RemoveTree { tree: tree required, principal: principal }
-    JobFiles => JobFiles { workdir: workdir, setup: setup, outputs: outputs }
+    JobFiles => JobFiles { workdir: workdir, setup: setup, outputs: outputs, checkpoint: checkpoint added }
 }
 
 impl Durable for TreePurpose {
@@ -72,6 +72,7 @@ impl Durable for TreePurpose {
             TreePurpose::Bucket(one) => tree_purpose::Purpose::Bucket(one.form()),
             TreePurpose::Relay(one) => tree_purpose::Purpose::Relay(one.form()),
             TreePurpose::Output(one) => tree_purpose::Purpose::Output(one.form()),
+            TreePurpose::Checkpoint(one) => tree_purpose::Purpose::Checkpoint(one.form()),
         };
         pb::TreePurpose { purpose: Some(purpose) }
     }
@@ -82,6 +83,7 @@ impl Durable for TreePurpose {
             tree_purpose::Purpose::Bucket(one) => TreePurpose::Bucket(value("bucket", one)?),
             tree_purpose::Purpose::Relay(one) => TreePurpose::Relay(value("relay", one)?),
             tree_purpose::Purpose::Output(one) => TreePurpose::Output(value("output", one)?),
+            tree_purpose::Purpose::Checkpoint(one) => TreePurpose::Checkpoint(value("checkpoint", one)?),
         })
     }
 }
@@ -96,6 +98,7 @@ impl Durable for TreeCommand {
             TreeCommand::Commit(one) => tree_command::Command::Commit(one.form()),
             TreeCommand::Remove(one) => tree_command::Command::Remove(one.form()),
             TreeCommand::Unstored(one) => tree_command::Command::Unstored(one.form()),
+            TreeCommand::Checkpoints(one) => tree_command::Command::Checkpoints(one.form()),
         };
         pb::TreeCommand { command: Some(command) }
     }
@@ -107,6 +110,7 @@ impl Durable for TreeCommand {
             tree_command::Command::Commit(one) => TreeCommand::Commit(value("commit", one)?),
             tree_command::Command::Remove(one) => TreeCommand::Remove(value("remove", one)?),
             tree_command::Command::Unstored(one) => TreeCommand::Unstored(value("unstored", one)?),
+            tree_command::Command::Checkpoints(one) => TreeCommand::Checkpoints(value("checkpoints", one)?),
         })
     }
 }

@@ -5,6 +5,8 @@
 #[cfg(test)]
 mod change_tests;
 #[cfg(test)]
+mod checkpoint_tests;
+#[cfg(test)]
 mod data_tests;
 #[cfg(test)]
 mod growth_tests;

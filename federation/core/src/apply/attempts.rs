@@ -129,6 +129,7 @@ impl Step<'_> {
                 job.start_time.get_or_insert(attempt.granted_at);
             }
         });
+        self.close_checkpoints(&object, &attempt, ending);
         self.give_claims(&attempt.assignment);
         if object.is_share() {
             self.note_lost_share(&object, &attempt, ending);

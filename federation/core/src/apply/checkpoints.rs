@@ -1,16 +1,30 @@
-//! The hub's view of checkpoints. It never reads their store, so it assumes that programs keep to their interval.
+//! Gives attempts their checkpoint settings, and keeps the paths of `muster checkpoint` in place.
 
 use std::sync::Arc;
 
-use muster_model::{Checkpoint, CheckpointLayout, Job, Key, Location, Object, Status, kinds, level, mutant};
+use muster_model::{
+    Checkpoint, CheckpointDir, CheckpointLayout, Job, Key, Location, Object, SavedProgress, Status, kinds,
+    level, mutant,
+};
 
 use super::Step;
 
 impl Step<'_> {
+    /// Returns the progress with which an attempt of this job begins.
+    pub(super) fn first_progress(job: &Object) -> Option<SavedProgress> {
+        job.job()?.spec.checkpoint_dir().map(|_| SavedProgress::default())
+    }
+
     /// Returns the checkpoint settings for a new attempt of this job.
     pub(super) fn checkpoint_for(&self, job: &Object) -> Option<Arc<Checkpoint>> {
-        let is_stored = self.state.feature_level >= level::CHECKPOINTS;
-        self.state.checkpoint_of(job).filter(|_| is_stored).cloned().map(Arc::new)
+        if self.state.feature_level < level::CHECKPOINTS {
+            return None;
+        }
+        let declared = self.state.declared_checkpoint(job);
+        match job.job()?.spec.checkpoint_dir() {
+            Some(_) => Some(Arc::new(CheckpointDir::settings(declared))),
+            None => declared.cloned().map(Arc::new),
+        }
     }
 
     /// Returns the region of a job's attempt if it is the first to write checkpoints of a known size.
@@ -43,7 +57,8 @@ impl Step<'_> {
             return;
         }
         let (Some(old), Status::Job(job)) = (there.job(), &mut object.status) else { return };
-        let may_have_saved = old.attempts > 0 && self.checkpoint_path(there).is_some();
+        let has_place = self.checkpoint_path(there).is_some() || old.spec.checkpoint_dir().is_some();
+        let may_have_saved = old.attempts > 0 && has_place;
         let mut layout = old.spec.rules.checkpoint_layout;
         if layout.is_none() && may_have_saved && old.spec.checkpoint_layout() != job.spec.checkpoint_layout()
         {
@@ -67,7 +82,7 @@ impl Step<'_> {
     }
 
     fn checkpoint_path<'a>(&'a self, job: &'a Object) -> Option<&'a str> {
-        let path = &self.state.checkpoint_of(job)?.path;
+        let path = &self.state.declared_checkpoint(job)?.path;
         (!path.is_empty()).then(|| path.trim_end_matches('/'))
     }
 

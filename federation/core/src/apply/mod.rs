@@ -6,6 +6,7 @@ mod authorized;
 mod bare_pods;
 mod budgets;
 mod burst;
+mod checkpoint_dirs;
 mod checkpoints;
 mod clock_drift;
 mod collect;

@@ -54,7 +54,9 @@ impl Step<'_> {
         self.fix_data_versions(&mut object);
         self.enroll(None, &mut object)?;
         self.check_object_counts(&object)?;
+        self.check_checkpoint_source(&object)?;
         self.link_tree(None, &object)?;
+        self.inherit_checkpoints(&mut object);
         self.avoid_checkpoint_folder_of_namesake(&mut object);
         let object = self.store(object);
         self.tell_created_job(&object);

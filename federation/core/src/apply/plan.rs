@@ -199,6 +199,7 @@ impl Step<'_> {
             );
             job.attempt = Some(Box::new(Attempt {
                 checkpoint,
+                progress: Step::first_progress(object),
                 incarnation: holder,
                 rented,
                 ..Attempt::new(epoch, assignment, now)

@@ -137,6 +137,7 @@ impl Step<'_> {
         let charge = self.adopted_charge(&object, &assignment);
         let attempt = Attempt {
             checkpoint: self.checkpoint_for(&object),
+            progress: Step::first_progress(&object),
             incarnation: Some(capacity.incarnation.clone()),
             state: AttemptState::Accepted,
             rented,

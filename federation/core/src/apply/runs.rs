@@ -120,12 +120,13 @@ impl Step<'_> {
     pub(super) fn close_run(&mut self, object: &Object, attempt: &Attempt, end: &RunEnd) {
         let bill = Bill::of(attempt, end.at);
         let cut = !matches!(end.phase, RunPhase::Succeeded | RunPhase::Failed);
+        let unsaved_gpu_ms = if cut { unsaved_work(attempt, end.at).gpu_ms } else { 0 };
         let run = Run {
             phase: end.phase,
             end: Some(end.at.max(attempt.granted_at)),
             exit_code: end.exit_code,
             cost: bill.lines,
-            lost_gpu_ms: if cut { unsaved_work(attempt, end.at).gpu_ms } else { 0 },
+            lost_gpu_ms: bill.gpu_ms.min(unsaved_gpu_ms + repeated_gpu_ms(attempt)),
             gpu_use: end.gpu_use.map(Box::new),
             ..self.state.new_run(object, attempt)
         };
@@ -177,4 +178,10 @@ impl Step<'_> {
             self.remove(key);
         }
     }
+}
+
+/// Returns the GPU time that failed pods of an attempt spent after their last checkpoints.
+fn repeated_gpu_ms(attempt: &Attempt) -> u64 {
+    let Some((progress, start)) = attempt.progress.zip(attempt.state.started()) else { return 0 };
+    Bill::of(attempt, start.plus(progress.lost)).gpu_ms
 }

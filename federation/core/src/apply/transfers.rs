@@ -49,6 +49,10 @@ impl Step<'_> {
         if !self.may_go_to(dataset, member) || !self.may_go_to(version, member) {
             return Err("a dataset may not be at that member");
         }
+        if need.direct_bytes.is_set() {
+            let stored = self.state.tree(&Key::tree(namespace, need.data.digest));
+            return stored.map(drop).ok_or("the store does not have a dataset any more");
+        }
         let there =
             version.whole_at(member).is_some() || self.open_transfer(namespace, &need.data, member).is_some();
         // A dataset has one transfer to each member.
@@ -290,9 +294,10 @@ impl Step<'_> {
         let attempt = self.state.get(key)?.job()?.attempt.as_deref()?;
         let here = *key.namespace == *namespace && attempt.assignment.member == *member;
         let need = attempt.assignment.data.iter().find(|need| *need.data.dataset == *name)?;
-        let comes =
-            self.version(namespace, &need.data).is_some_and(|version| version.whole_at(member).is_some())
-                || self.open_transfer(namespace, &need.data, member).is_some();
+        let comes = self
+            .version(namespace, &need.data)
+            .is_some_and(|version| need.direct_bytes.is_set() || version.whole_at(member).is_some())
+            || self.open_transfer(namespace, &need.data, member).is_some();
         (here && attempt.state.is_to_begin() && !comes).then(|| (key.clone(), attempt.epoch))
     }
 

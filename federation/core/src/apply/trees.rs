@@ -17,6 +17,7 @@ impl Step<'_> {
             TreeCommand::Renew(key) => self.renew_tree(key).ok_or_else(|| Rejection::NotFound(key.clone())),
             TreeCommand::Commit(commit) => self.commit_upload(commit),
             TreeCommand::Unstored(report) => self.count_unstored(report),
+            TreeCommand::Checkpoints(report) => self.report_checkpoints(report),
             TreeCommand::Remove(remove) => {
                 let result = self.remove_tree(&remove.tree);
                 self.audit(&remove.principal, AuditVerb::Delete, &remove.tree, result)
@@ -72,6 +73,12 @@ impl Step<'_> {
             TreePurpose::Output(output) if self.would_replace_later(output) => {
                 "a later pod has stored its outputs under this name"
             }
+            TreePurpose::Checkpoint(checkpoint)
+                if self.state.holder_of_writer(&checkpoint.writer).is_none()
+                    && !mutant!(fenced_checkpoints_are_stored) =>
+            {
+                "the pod's attempt is over"
+            }
             TreePurpose::Relay(relay) if !self.is_relay_wanted(upload, relay, &tree.places) => {
                 "no transfer may take this dataset through the store"
             }
@@ -126,6 +133,9 @@ impl Step<'_> {
         let keep = same_folder.map_or(lease.keep, |tree| tree.keep.max(lease.keep));
         let expires = self.time.plus(keep);
         let tree = Tree { root: Some(commit.root), bytes: commit.bytes, keep, expires, ..lease };
+        if let TreePurpose::Checkpoint(checkpoint) = &tree.purpose {
+            self.accept_checkpoint(&key, &tree, checkpoint);
+        }
         Ok(self.store_tree(key, tree))
     }
 

@@ -40,8 +40,14 @@ impl State {
         std::iter::once(job).chain(shares).filter_map(|holder| Some((holder, holder.attempt()?)))
     }
 
-    /// Returns the checkpoint settings that the next attempt of a job would get.
-    pub fn checkpoint_of<'a>(&'a self, job: &'a Object) -> Option<&'a Checkpoint> {
+    /// Returns the checkpoints that a job is expected to store.
+    pub fn checkpoint_of(&self, object: &Object) -> Option<Checkpoint> {
+        let job = object.job()?;
+        job.spec.expected_checkpoints(self.declared_checkpoint(object), job.checkpoints.as_deref())
+    }
+
+    /// Returns the checkpoint settings in a job's placement options.
+    pub(crate) fn declared_checkpoint<'a>(&'a self, job: &'a Object) -> Option<&'a Checkpoint> {
         self.placement_of(job)?.checkpoint.as_ref()
     }
 

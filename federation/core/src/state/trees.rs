@@ -36,14 +36,16 @@ impl State {
     pub fn users_of_tree<'a>(&'a self, key: &'a Key) -> impl Iterator<Item = &'a Object> {
         let tree = self.tree(key).filter(|tree| !tree.is_upload());
         let digest = tree.and_then(|tree| match &tree.purpose {
-            TreePurpose::Output(_) => None,
+            TreePurpose::Output(_) | TreePurpose::Checkpoint(_) => None,
             TreePurpose::Relay(relay) => Some(relay.digest),
             TreePurpose::Folder | TreePurpose::Bucket(_) => tree.root,
         });
         // A relayed dataset has its home on a member, so only transfers keep it in the store.
         let is_relay = tree.is_some_and(|tree| matches!(tree.purpose, TreePurpose::Relay(_)));
         let users = digest.into_iter().flat_map(|digest| self.tree_users(&key.namespace, digest));
-        users.filter(move |user| !is_relay || user.key.is(kinds::TRANSFER))
+        users
+            .filter(move |user| !is_relay || user.key.is(kinds::TRANSFER))
+            .chain(self.user_of_checkpoint(key))
     }
 
     /// Returns the stored outputs of all jobs that have had this key.

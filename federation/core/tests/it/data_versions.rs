@@ -63,7 +63,7 @@ fn submit(world: &mut World, name: &str, spec: JobSpec) {
 fn place(world: &mut World, job: &str, member: &str, number: u8) -> Option<&'static str> {
     let (key, uid, mut assignment) = world.place(job, member).unwrap();
     let fetch = DataFetch { source: MemberName::new(""), bytes: 1, egress: MicroUsd(0), upload: None };
-    assignment.data = vec![DataNeed { data: data(number), fetch: Some(fetch) }];
+    assignment.data = vec![DataNeed::new(data(number), Some(fetch))];
     let plan = Plan { assignments: vec![(key, uid, assignment)], ..Plan::default() };
     let Answer::Planned(answer) = world.ok(Command::CommitPlan(plan)) else { panic!("not a plan") };
     assert_eq!(check_invariants(&world.state), []);

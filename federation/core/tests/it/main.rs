@@ -4,6 +4,7 @@
 mod archive;
 mod bare_pods;
 mod burst;
+mod checkpoint_dirs;
 mod checkpoints;
 mod costs;
 mod data_versions;

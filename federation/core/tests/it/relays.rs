@@ -61,11 +61,8 @@ fn prefetch(target: &str) -> Command {
         egress: MicroUsd(100),
         upload: Some(MicroUsd(40)),
     };
-    let prefetch = Prefetch {
-        payer: corpus(),
-        target: MemberName::new(target),
-        need: DataNeed { data, fetch: Some(fetch) },
-    };
+    let prefetch =
+        Prefetch { payer: corpus(), target: MemberName::new(target), need: DataNeed::new(data, Some(fetch)) };
     Command::CommitPlan(Plan { prefetches: vec![prefetch], ..Plan::default() })
 }
 

@@ -80,7 +80,7 @@ fn place(world: &mut World, job: &str, member: &str) -> PlanAnswer {
     if let Some(fetch) = &fetch {
         assignment.one_off = vec![CostLine { kind: CostKind::Egress, amount: fetch.egress }];
     }
-    assignment.data = vec![DataNeed { data: data("1"), fetch }];
+    assignment.data = vec![DataNeed::new(data("1"), fetch)];
     let plan = Plan {
         based_on: world.state.revision(),
         assignments: vec![(key, uid, assignment)],

@@ -65,6 +65,7 @@ pub fn add_queue(fleet: &mut Fleet, team: &str, gpus: u64) {
         namespaces: Some(Selector::default()),
         is_strict: true,
         orders_by_usage: false,
+        min_runtime: Default::default(),
         stop: StopPolicy::None,
         preemption: Preemption { reclaim: PreemptionPolicy::Any, ..Preemption::default() },
         fungibility: Fungibility::default(),

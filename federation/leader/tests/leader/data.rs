@@ -74,7 +74,7 @@ fn place(hub: &mut Hub) -> Vec<muster_leader::Action> {
     let fetch = DataFetch { source: MemberName::new("a"), bytes: SIZE, egress: MicroUsd(7), upload: None };
     let assignment = Assignment {
         member: MemberName::new("b"),
-        data: vec![DataNeed { data, fetch: Some(fetch) }],
+        data: vec![DataNeed::new(data, Some(fetch))],
         after: vec![],
         ..attempt.assignment
     };
@@ -199,7 +199,7 @@ fn relaying() -> Hub {
         egress: MicroUsd(7),
         upload: Some(MicroUsd(3)),
     };
-    let need = DataNeed { data, fetch: Some(fetch) };
+    let need = DataNeed::new(data, Some(fetch));
     let prefetches = vec![Prefetch { payer: corpus(), target: MemberName::new("b"), need }];
     let (_, started) = hub.apply(Command::CommitPlan(Plan { prefetches, ..Plan::default() }));
     assert_eq!(news(&started), "to 2: 1 transfers\nto 1: 1 transfers\n");

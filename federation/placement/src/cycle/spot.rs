@@ -1,6 +1,8 @@
 //! Moves running jobs off Nodes under a spot notice, and jobs with a deadline to cheaper machines. The new place is reserved at
 //! once, and granted when the old attempt has ended.
 
+use std::sync::Arc;
+
 use muster_model::{
     Assignment, Attempt, DurationMs, Eviction, Job, Key, MemberName, Notice, Object, PriceClass, TimeMs,
     mutant,
@@ -102,7 +104,12 @@ impl Cycle<'_> {
     /// Prices the work that remains if the attempt ends now, within the quota that the job holds.
     fn price_running(&self, mover: Mover<'_>) -> Option<Priced> {
         let Mover { object, job, attempt } = mover;
-        let mut demand = resolve(self.view, &object.key.namespace, &within_charge(self.view, job)).ok()?;
+        let mut spec = within_charge(self.view, job);
+        // The uid leads to the job's measured checkpoints, as it does for a job that waits.
+        if job.checkpoints.is_some() {
+            Arc::make_mut(&mut spec).rules.share_of = Some(object.meta.uid);
+        }
+        let mut demand = resolve(self.view, &object.key.namespace, &spec).ok()?;
         let saved =
             demand.options.saved_by(attempt, self.now).0.saturating_add(job.saved_work.unwrap_or_default().0);
         demand.resume_after(DurationMs(saved));

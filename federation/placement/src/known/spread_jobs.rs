@@ -29,7 +29,7 @@ impl SpreadJobs {
 /// is marked with its uid and forms a class of its own.
 pub fn queued_spec(job: &Job, uid: Uid) -> Arc<JobSpec> {
     let mut spec = job.remaining_spec();
-    if job.spread.is_some() || job.saved_work.is_some() {
+    if job.spread.is_some() || job.saved_work.is_some() || job.checkpoints.is_some() {
         Arc::make_mut(&mut spec).rules.share_of = Some(uid);
     }
     spec
@@ -40,6 +40,7 @@ fn plans_alike(old: &Job, new: &Job) -> bool {
     let member = |one: &Arc<MemberShares>| (one.shares, one.hourly, one.silent, one.paused_until);
     (&old.spec, old.queued_at, old.wanted_shares()) == (&new.spec, new.queued_at, new.wanted_shares())
         && old.workload == new.workload
+        && old.checkpoints == new.checkpoints
         && before.retries == after.retries
         && before.members.iter().map(member).eq(after.members.iter().map(member))
 }

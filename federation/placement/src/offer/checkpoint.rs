@@ -33,12 +33,17 @@ impl Quote {
             return;
         }
         let place = &Location { zone: None, ..place.clone() };
-        if first_region.is_some() {
+        if demand.changed_checkpoint_bytes.is_some() {
+            // Each pod of a gang restores the whole checkpoint folder.
+            let bytes = bytes.saturating_mul(pods(demand).into());
+            self.add_restore(prices, demand, Trip { bytes, from: store, to: place });
+        } else if first_region.is_some() {
             self.add_restore(prices, demand, Trip { bytes, from: store, to: place });
         }
         let writers = if constraints.independent { pods(demand).into() } else { 1 };
         let writes = (demand.duration.0 / checkpoint.interval.0.max(1)).saturating_mul(writers);
         if writes > 0 {
+            let bytes = demand.changed_checkpoint_bytes.unwrap_or(bytes);
             self.add_writes(prices, writes, Trip { bytes, from: place, to: store });
         }
     }

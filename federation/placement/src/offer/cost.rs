@@ -13,7 +13,7 @@ use crate::packing::usage::GpuUse;
 use crate::reason::basis::Basis;
 use crate::reason::rejected::Rejected;
 use crate::request::datasets::{Carriage, NeededData};
-use crate::request::demand::Demand;
+use crate::request::demand::{Demand, pods};
 
 /// A job's itemized cost at one member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -63,6 +63,10 @@ impl Quote {
         }
         for needed in &demand.datasets {
             match needed.carried() {
+                Some(data) if demand.reads_directly(needed, cluster) => {
+                    let carriage = needed.direct_carriage(data, prices, cluster, pods(demand))?;
+                    quote.add_carriage(carriage, demand, needed);
+                }
                 Some(data) => {
                     quote.add_carriage(needed.carriage(data, prices, member, cluster)?, demand, needed)
                 }
@@ -80,7 +84,11 @@ impl Quote {
     }
 
     /// Returns the cost of bringing the data to the member, which a job pays once however many pods run there.
+    /// Pods that fetch their data themselves share no such cost.
     pub fn data_cost(&self) -> MicroUsd {
+        if self.data.iter().any(|need| need.direct_bytes.is_set()) {
+            return MicroUsd(0);
+        }
         let is_data = |line: &&PricedLine| match line.kind {
             CostKind::Egress | CostKind::TransferWait => true,
             CostKind::Compute | CostKind::Waste | CostKind::QueueWait => false,
@@ -169,10 +177,14 @@ impl Quote {
 
     /// Adds the lines for a carried dataset. A transfer in progress is paid by the job that triggered it.
     fn add_carriage(&mut self, carriage: Carriage, demand: &Demand, needed: &NeededData) {
+        // Only a transfer to the member can run while the job is still queued.
+        let is_transfer = !carriage.need.direct_bytes.is_set();
         self.data.push(carriage.need);
         for leg in carriage.legs {
             let wait = leg.duration();
-            self.data_arrival = DurationMs(self.data_arrival.0.saturating_add(wait.0));
+            if is_transfer {
+                self.data_arrival = DurationMs(self.data_arrival.0.saturating_add(wait.0));
+            }
             self.add(CostKind::Egress, leg.egress, leg.basis);
             let Some((bytes_per_second, speed)) = leg.speed else { continue };
             self.transfer = DurationMs(self.transfer.0.saturating_add(wait.0));

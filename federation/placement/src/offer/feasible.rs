@@ -313,7 +313,8 @@ fn can_copy_data(demand: &Demand, member: &Member) -> Result<(), Rejected> {
     let Some(limit_mib) = member.cluster().status.file_support.pod_copy_mib else { return Ok(()) };
     let limit = limit_mib.saturating_mul(1 << 20);
     let carried = demand.datasets.iter().filter(|needed| needed.dataset.spec.digest.is_some());
-    let bytes = carried.map(|needed| needed.size_bytes()).fold(0, u64::saturating_add);
+    let cached = carried.filter(|needed| !demand.reads_directly(needed, member.cluster()));
+    let bytes = cached.map(|needed| needed.size_bytes()).fold(0, u64::saturating_add);
     if bytes <= limit || muster_model::mutant!(pod_copy_limit_ignored) {
         return Ok(());
     }
@@ -345,6 +346,10 @@ fn supports_files(demand: &Demand, member: &Member) -> Result<(), Rejected> {
     let refusal = &member.cluster().status.file_support.refusal;
     if is_needed && !refusal.is_empty() && !muster_model::mutant!(file_refusals_are_ignored) {
         return Err(Rejected::NoJobFiles(Arc::clone(refusal)));
+    }
+    let depends_on_image = demand.spec.checkpoint_dir().is_some_and(|dir| dir.depends_on_image);
+    if depends_on_image && member.cluster().has(Capability::Images) {
+        return Err(Rejected::CheckpointDirInImage);
     }
     Ok(())
 }

@@ -177,11 +177,15 @@ pub fn specs_with_quota(view: &View, class: &Class, now: TimeMs) -> Vec<Arc<JobS
     choices.iter().map(|choice| within_flavors(view, &class.spec, &choice.flavors)).collect()
 }
 
-/// Returns the time that the attempt took to start, plus its run time since the last checkpoint. Shares go by age alone.
+/// Returns the time that the attempt took to start, plus its run time since the last checkpoint. Shares without a
+/// checkpoint folder go by age alone.
 fn lost_work(view: &View, victim: &Object, now: TimeMs) -> Option<DurationMs> {
     let attempt = victim.attempt()?;
     let options = view.options(&victim.key.namespace, &victim.job()?.spec).filter(|_| !victim.is_share());
     let ran = attempt.state.started().map_or(DurationMs(0), |since| now.since(since));
-    let saved = options.and_then(|options| Some(options.checkpoint.as_ref()?.saved(ran).0)).unwrap_or(0);
+    let assumed = options.and_then(|options| Some(options.checkpoint.as_ref()?.saved(ran)));
+    let measured =
+        attempt.progress.zip(attempt.state.started()).map(|(progress, since)| progress.until.since(since));
+    let saved = measured.or(assumed).unwrap_or_default().0;
     Some(DurationMs(now.since(attempt.granted_at).0.saturating_sub(saved)))
 }

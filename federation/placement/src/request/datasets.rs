@@ -3,6 +3,7 @@
 //! ```text
 //!  whole copy at the member ----> nothing to pay
 //!  a transfer under way --------> its bytes are paid by the job it was begun for; only the wait counts
+//!  too large for the cache -----> each pod fetches it from the store, and pays for it
 //!  otherwise -------------------> the cheapest route: from a shared disk, from the store, or through the store
 //! ```
 
@@ -10,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use muster_model::{
-    Cluster, DataFetch, DataNeed, DataUse, Dataset, DurationMs, Key, Location, MemberName, MicroUsd,
+    Added, Cluster, DataFetch, DataNeed, DataUse, Dataset, DurationMs, Key, Location, MemberName, MicroUsd,
     Transfer, TransferPhase, kinds, level, mutant,
 };
 
@@ -137,6 +138,30 @@ impl NeededData {
         self.transfers.values().filter(|transfer| transfer.is_open() && self.dataset.offers(&transfer.data))
     }
 
+    /// Whether the store or a team's bucket has the dataset for as long as a job needs it.
+    pub fn stays_in_store(&self) -> bool {
+        self.stored.as_ref().is_some_and(|stored| !stored.is_relay)
+    }
+
+    /// Plans that each of so many pods fetches the dataset from the store.
+    pub fn direct_carriage(
+        &self,
+        data: DataUse,
+        prices: &Prices,
+        target: &Cluster,
+        pods: u32,
+    ) -> Result<Carriage, Rejected> {
+        let to = Location { zone: None, ..target.spec.location.clone() };
+        let places = self.stored.as_ref().map_or(&[][..], |stored| &stored.places);
+        let Some(down) = StoreLink::download(prices, places, &to) else {
+            // A store without regions always has a link.
+            return Err(Rejected::NoRoute { dataset: Arc::clone(&self.name), from: places[0].clone(), to });
+        };
+        let leg = self.store_leg(down, self.size_bytes().saturating_mul(pods.into()), None, &to);
+        let need = DataNeed { data, fetch: None, direct_bytes: Added(Some(self.size_bytes())) };
+        Ok(Carriage { need, legs: vec![leg] })
+    }
+
     /// Plans how the dataset reaches a member, or fails if it currently cannot.
     pub fn carriage(
         &self,
@@ -149,7 +174,7 @@ impl NeededData {
         if self.dataset.whole_at(member).is_some() {
             let basis = Basis::AtMember { dataset: name, version, member: member.clone() };
             let leg = Leg { egress: MicroUsd(0), basis, bytes: 0, speed: None };
-            return Ok(Carriage { need: DataNeed { data, fetch: None }, legs: vec![leg] });
+            return Ok(Carriage { need: DataNeed::new(data, None), legs: vec![leg] });
         }
         let transfer = self.transfers.get(member);
         if let Some(other) = transfer.filter(|other| other.is_open() && other.data != data) {
@@ -171,7 +196,7 @@ impl NeededData {
                 (Some(fetch), legs)
             }
         };
-        Ok(Carriage { need: DataNeed { data, fetch }, legs })
+        Ok(Carriage { need: DataNeed::new(data, fetch), legs })
     }
 
     fn in_flight(&self, transfer: &Transfer, prices: &Prices, target: &Cluster) -> Result<Leg, Rejected> {

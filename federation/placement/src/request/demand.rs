@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use muster_model::node_keys::GPU_PRODUCT;
 use muster_model::{
-    Cluster, DurationMs, GpuChoice, GpuChoices, GpuModel, GrantPolicy, JobSpec, Key, MemberName, MicroUsd,
-    PartitionPolicy, PlacementChoice, PlacementSpec, PriceClass, Requirement, Resources, TimeMs, kinds,
+    Capability, CheckpointRecord, Cluster, DurationMs, GpuChoice, GpuChoices, GpuModel, GrantPolicy, JobSpec,
+    Key, MemberName, MicroUsd, PartitionPolicy, PlacementChoice, PlacementSpec, PriceClass, Requirement,
+    Resources, TimeMs, kinds,
 };
 
 use super::datasets::NeededData;
@@ -37,6 +38,8 @@ pub struct Demand {
     pub unfenced: bool,
     /// The run time that checkpoints hold, if the job has a deadline and has run before.
     pub saved_work: Option<DurationMs>,
+    /// The size of the changed files in the job's last checkpoint, if the hub has measured one.
+    pub changed_checkpoint_bytes: Option<u64>,
     /// The prices that a job with a deadline chooses between.
     pub hourly: LowestPrices,
 }
@@ -80,8 +83,12 @@ impl Demand {
             wait_cost_per_hour,
             unfenced: false,
             saved_work: None,
+            changed_checkpoint_bytes: None,
             hourly: LowestPrices::default(),
         };
+        if spec.checkpoint_dir().is_some() {
+            demand.expect_checkpoints(spec.rules.share_of.and_then(|job| view.checkpoints(job)))?;
+        }
         if let Some(saved) = spec.rules.share_of.and_then(|job| view.saved_work(job)) {
             demand.resume_after(saved);
         }
@@ -109,6 +116,32 @@ impl Demand {
             (self.duration, self.duration_source) =
                 (left.map_or(checkpoint.interval, DurationMs), DurationSource::Rest);
         }
+    }
+
+    /// Replaces the declared checkpoints of a job with a checkpoint folder by the measured ones.
+    fn expect_checkpoints(&mut self, record: Option<&CheckpointRecord>) -> Result<(), Rejected> {
+        let options = Arc::make_mut(&mut self.options);
+        if options.checkpoint.as_ref().is_some_and(|declared| !declared.path.is_empty()) {
+            let reason = "checkpoint.path of its Placement cannot be combined with muster.sh/checkpoint-dir";
+            return Err(Rejected::Refused(reason.into()));
+        }
+        options.checkpoint = self.spec.expected_checkpoints(options.checkpoint.as_ref(), record);
+        if let Some(last) = record.and_then(|record| record.last.as_ref()) {
+            // A restore moves at least the bytes that the upload did.
+            options.restart_time = Some(DurationMs(options.restart().0.saturating_add(last.took.0)));
+            self.changed_checkpoint_bytes = Some(last.changed_bytes);
+        }
+        Ok(())
+    }
+
+    /// Whether each pod would fetch this dataset itself, because the member's cache cannot hold all that the job reads.
+    pub fn reads_directly(&self, needed: &NeededData, cluster: &Cluster) -> bool {
+        let Some(limit_mib) = cluster.status.file_support.pod_copy_mib else { return false };
+        let carried = self.datasets.iter().filter(|other| other.dataset.spec.digest.is_some());
+        let bytes = carried.map(NeededData::size_bytes).fold(0, u64::saturating_add);
+        bytes > limit_mib.saturating_mul(1 << 20)
+            && needed.stays_in_store()
+            && cluster.has(Capability::DirectFiles)
     }
 
     /// Narrows a job with independent pods to one of them. The expected duration is that of the job at full parallelism.

@@ -253,7 +253,7 @@ fn an_assignment_says_what_must_be_fetched() {
         egress: MicroUsd(1_500_000),
         upload: None,
     };
-    assert_eq!(assignment.data, [DataNeed { data: data(), fetch: Some(fetch) }]);
+    assert_eq!(assignment.data, [DataNeed::new(data(), Some(fetch))]);
     assert_eq!(assignment.one_off, [CostLine { kind: CostKind::Egress, amount: MicroUsd(1_500_000) }]);
 }
 

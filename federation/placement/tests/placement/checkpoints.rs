@@ -1,10 +1,12 @@
 //! Checkpoints as data: the restore of a restarted job, and writes to another region.
 
-use expect_test::expect;
-use muster_model::MicroUsd;
+use std::sync::Arc;
 
-use crate::costs::priced;
-use crate::fixture::{NOW, world};
+use expect_test::expect;
+use muster_model::*;
+
+use crate::costs::{PRICES, priced};
+use crate::fixture::{NOW, World, place, world};
 
 const FLEET: &str = "
     namespace wait=6.00
@@ -108,4 +110,50 @@ fn a_job_with_fixed_folders_waits_for_an_agent_that_knows_them() {
 fn the_mutant_that_uses_old_agents_is_caught() {
     let test = a_job_with_fixed_folders_waits_for_an_agent_that_knows_them as fn();
     muster_model::mutants::assert_each_is_caught(&[("old_agents_get_any_job", test)]);
+}
+
+/// Gives the job `j` a checkpoint folder with this record.
+fn with_folder(fleet: &str, record: CheckpointRecord) -> World {
+    let mut world = world(&format!("{PRICES}{fleet}\njob j 1x8 ran=gcp/europe-west4"));
+    let mut job = Job { checkpoints: Some(Arc::new(record)), ..world.job("j").clone() };
+    let checkpoint = Added(Some(CheckpointDir { path: "out".into(), ..CheckpointDir::default() }));
+    Arc::make_mut(&mut job.spec).rules.files = Some(Arc::new(JobFiles { checkpoint, ..JobFiles::default() }));
+    world.put(Key::job("default", "j"), Status::Job(Box::new(job)), false);
+    world
+}
+
+#[test]
+fn a_checkpoint_folder_is_priced_as_it_was_measured() {
+    const SPOT: &str = "member aws spot aws/us-east-1 1*8xA100";
+    let last = MeasuredCheckpoint {
+        written: NOW,
+        bytes: 40 << 30,
+        changed_bytes: 10 << 30,
+        took: DurationMs::from_secs(120),
+        gap: DurationMs::from_secs(1_200),
+        place: Some(place("gcp/europe-west4")),
+    };
+    let mut record = CheckpointRecord { last: Some(last), ..CheckpointRecord::default() };
+    expect![[r#"
+        default/j: can start now on aws for $40.00
+          aws $40.00 on A100
+            compute $40.00: ESTIMATE 8 x $5.00/h x 1h, a flat rate: no spot price for A100 in aws/us-east-1
+    "#]]
+    .assert_eq(&with_folder(SPOT, record.clone()).explain("j").to_string());
+    record.problem = Some(CheckpointProblem { slot: 0, cause: "it never settles".into() });
+    expect![[r#"
+        default/j: can start now on aws for $40.00
+          aws $40.00 on A100
+            compute $40.00: ESTIMATE 8 x $5.00/h x 1h, a flat rate: no spot price for A100 in aws/us-east-1
+    "#]]
+    .assert_eq(&with_folder(SPOT, record).explain("j").to_string());
+}
+
+#[test]
+fn a_checkpoint_folder_avoids_an_older_agent() {
+    let mut world = with_folder("member aws onDemand aws/us-east-1 1*8xA100", CheckpointRecord::default());
+    let mut cluster = world.cluster("aws").clone();
+    cluster.status.agent_level.0 = level::CHECKPOINT_DIRS - 1;
+    world.put(Key::cluster("aws"), Status::Cluster(cluster.into()), false);
+    assert!(world.explain("j").to_string().contains("its agent is too old"));
 }

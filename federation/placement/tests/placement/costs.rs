@@ -11,7 +11,7 @@ pub fn check(text: &str, expected: &Expect) {
     expected.assert_eq(&format!("{:?} {report}{fix}", report.verdict));
 }
 
-const PRICES: &str = "
+pub const PRICES: &str = "
     price aws/us-east-1 A100 4.10 spot=1.20 int=50
     price aws/us-east-1/us-east-1b A100 4.00 spot=1.50 int=20
     price gcp/europe-west4 A100 3.93 spot=1.57 int=20

@@ -340,3 +340,19 @@ fn a_member_receives_one_version_at_a_time() {
     let refusal = plan_prefetch(&world.view, &corpus(), &target).unwrap_err();
     assert_eq!(refusal.to_string(), "it is receiving 1 of dataset corpus for another job");
 }
+
+#[test]
+fn each_pod_fetches_and_pays_for_a_stored_dataset_that_the_cache_cannot_hold() {
+    let mut world = fleet("member aws-a onDemand aws/us-east-1 2*8xA100 podCopy=512\njob j 2x8 data=corpus");
+    store(&mut world, "default", TreePurpose::Folder);
+    assert_says(&world, "at most 512 MiB are copied into a pod");
+    let mut cluster = world.cluster("aws-a").clone();
+    *cluster.status.capabilities = Backend::Kubernetes.capabilities().with(Capability::DirectFiles, true);
+    world.put(Key::cluster("aws-a"), Status::Cluster(cluster.into()), false);
+    let planned = plan(&world.view, NOW).plan;
+    let (.., assignment) = &planned.assignments[0];
+    assert_eq!(assignment.data[0].direct(), Some(DirectData { digest: DIGEST, bytes: SIZE }));
+    assert!(planned.prefetches.is_empty());
+    let egress = assignment.one_off.iter().find(|line| line.kind == CostKind::Egress).unwrap();
+    assert_eq!(egress.amount.to_string(), "1.20", "two pods fetch 30 GiB at $0.02");
+}

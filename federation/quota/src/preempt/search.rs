@@ -4,10 +4,11 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use muster_model::{Attempt, Job, Key, Object, PreemptionPolicy, is_device, mutant};
+use muster_model::{Attempt, Job, Key, Object, PreemptionPolicy, TimeMs, is_device, mutant};
 
 use crate::applicant::Applicant;
 use crate::forest::Queue;
+use crate::quotas::Quotas;
 use crate::tree::{CellId, NodeId, Request};
 use crate::usage::Usage;
 
@@ -48,6 +49,24 @@ pub(super) struct Search<'a> {
 impl Victim {
     pub fn attempt(&self) -> &Attempt {
         self.object.attempt().expect("only attempts hold quota")
+    }
+}
+
+impl Quotas {
+    /// Returns when the next job in this queue's tree reaches its minimum run time.
+    pub fn next_unprotected(&self, queue: Queue<'_>, now: TimeMs) -> Option<TimeMs> {
+        let protecting = queue.relatives().filter(|other| other.spec.min_runtime.is_set());
+        let holders = protecting.flat_map(|other| self.holders(other.name));
+        holders.filter_map(|object| self.protected_until(object.job()?)).filter(|end| *end > now).min()
+    }
+
+    /// Returns the end of the minimum run time that a job's queue grants its attempt. Until the pods run, it counts from
+    /// the grant, so that a job which never starts is not protected for ever.
+    fn protected_until(&self, job: &Job) -> Option<TimeMs> {
+        let attempt = job.attempt.as_ref().filter(|attempt| !attempt.is_stopping())?;
+        let min_runtime = self.queue(&job.charge()?.cluster_queue)?.spec.min_runtime;
+        let start = attempt.state.started().unwrap_or(attempt.granted_at);
+        min_runtime.is_set().then(|| start.plus(*min_runtime))
     }
 }
 
@@ -158,6 +177,7 @@ impl Applicant<'_> {
                 let is_silent = object.attempt().is_some_and(|attempt| attempt.silence.is_some());
                 is_outranked(job)
                     && !is_silent
+                    && self.quotas.protected_until(job).is_none_or(|until| until <= self.now)
                     && !self.spared.contains(&object.meta.uid)
                     && !self.spared.contains(&object.job_uid())
             },

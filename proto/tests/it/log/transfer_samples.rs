@@ -98,7 +98,7 @@ pub fn plan() -> Plan {
         egress: MicroUsd(270_000),
         upload: None,
     };
-    let needs = [Some(fetch), None].map(|fetch| DataNeed { data: data(), fetch });
+    let needs = [Some(fetch), None].map(|fetch| DataNeed::new(data(), fetch));
     let assignment = Assignment { data: needs.to_vec(), ..assignment() };
     Plan {
         based_on: Revision(4711),
@@ -112,7 +112,7 @@ pub fn plan() -> Plan {
 pub fn prefetch() -> Plan {
     let fetch =
         DataFetch { source: MemberName::new("a"), bytes: 1, egress: MicroUsd(3), upload: Some(MicroUsd(2)) };
-    let need = DataNeed { data: data(), fetch: Some(fetch) };
+    let need = DataNeed::new(data(), Some(fetch));
     let prefetch = Prefetch { payer: corpus(), target: MemberName::new("b"), need };
     Plan { prefetches: vec![prefetch], ..Plan::default() }
 }

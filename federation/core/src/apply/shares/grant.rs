@@ -180,9 +180,10 @@ impl Tally {
 }
 
 /// Splits an assignment into one per pod. Only the first pod pays for data, and on a member that the job has used before
-/// only for a new transfer.
+/// only for a new transfer. Pods that fetch their data themselves all pay.
 fn single_pods(all: &Assignment, is_new: bool) -> impl Iterator<Item = Assignment> {
     let pods: i128 = all.claims.iter().map(|claim| i128::from(claim.pods)).sum();
+    let each_pays = all.data.iter().any(|need| need.direct_bytes.is_set());
     let pays = is_new || all.data.iter().any(|need| need.fetch.is_some());
     let mut charge = all.charge.clone();
     charge
@@ -199,7 +200,7 @@ fn single_pods(all: &Assignment, is_new: bool) -> impl Iterator<Item = Assignmen
     let claims = all.claims.iter().flat_map(|claim| (0..claim.pods).map(|_| PodClaim { pods: 1, ..*claim }));
     claims.enumerate().map(move |(position, claim)| Assignment {
         claims: vec![claim],
-        one_off: if pays && position == 0 { all.one_off.clone() } else { Vec::new() },
+        one_off: if each_pays || (pays && position == 0) { all.one_off.clone() } else { Vec::new() },
         ..template.clone()
     })
 }

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use muster_model::{ClusterQueue, Fungibility, Object, Preemption, PreemptionPolicy, QuotaSpec};
+use muster_model::{Added, ClusterQueue, Fungibility, Object, Preemption, PreemptionPolicy, QuotaSpec};
 use serde_json::{Value, json};
 
 use super::shape::{KUEUE, reading, stop_policy};
 use super::{allotment, status};
 use crate::field::FieldError;
 use crate::kinds::fields::at::At;
+use crate::kinds::fields::scalar;
 use crate::kinds::stored::column::{AGE, NAME, integer, text, wide};
 use crate::kinds::stored::kind::{Reading, StoredKind};
 use crate::kinds::stored::render;
@@ -18,6 +19,8 @@ use crate::resource::{Resource, Subresource};
 
 /// With the value `Price`, the cheapest flavor wins instead of the first. An annotation keeps the file valid for Kueue.
 const FLAVOR_ORDER: &str = "muster.sh/flavor-order";
+/// The time for which each attempt of the queue's jobs is safe from preemption.
+const MIN_RUNTIME: &str = "muster.sh/min-runtime";
 
 pub(crate) static KIND: StoredKind = StoredKind {
     resource: Resource {
@@ -90,6 +93,7 @@ fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
     let (root, mut errors) = (At::root(object, ""), Vec::new());
     let (spec, selector) = (root.field("spec"), root.down(&["spec", "namespaceSelector"]));
     let checks = spec.down(&["admissionChecksStrategy", "admissionChecks"]);
+    let min_runtime = scalar::duration(&root.metadata("annotations", MIN_RUNTIME), &mut errors);
     let queue = ClusterQueue {
         allotment: allotment::read(&spec, "cohortName", &mut errors),
         namespaces: selector.is_set().then(|| template::label_selector(&selector, &mut errors)),
@@ -100,6 +104,7 @@ fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
         preemption: preemption(&spec.field("preemption"), &mut errors),
         fungibility: fungibility(&root, &mut errors),
         checks: checks.items().map(|check| check.field("name").text().into()).collect(),
+        min_runtime: Added(min_runtime.unwrap_or_default()),
     };
     let warnings = [
         (

@@ -2,18 +2,23 @@
 
 use std::sync::Arc;
 
-use muster_model::{JobFiles, JobSpec, ModelUse, Outputs, Spec};
+use muster_model::{CheckpointDir, JobFiles, JobSpec, ModelUse, Outputs, Spec};
 use serde_json::Value;
 
+use super::checkpoint_dir;
 use super::model_uses::model_uses;
 use crate::field::FieldError;
 use crate::kinds::fields::at::At;
 
-pub(crate) const ANNOTATIONS: [&str; 4] = [
+pub(crate) const ANNOTATIONS: [&str; 8] = [
     JobFiles::WORKDIR_ANNOTATION,
     JobFiles::SETUP_ANNOTATION,
     JobFiles::OUTPUTS_ANNOTATION,
     ModelUse::ANNOTATION,
+    CheckpointDir::ANNOTATION,
+    CheckpointDir::SETTLE_ANNOTATION,
+    CheckpointDir::MARKER_ANNOTATION,
+    CheckpointDir::RESUME_ANNOTATION,
 ];
 /// The script is one argument, which Linux limits to 128 KiB, and each attempt carries it.
 const SETUP_BYTES_MAX: usize = 32 << 10;
@@ -21,9 +26,12 @@ const SETUP_BYTES_MAX: usize = 32 << 10;
 /// Adds the annotations to the spec of a job. Other specs stay as they are.
 pub(super) fn add_to(spec: &mut Spec, object: &Value, old: Option<&Value>) -> Result<(), Vec<FieldError>> {
     let Spec::Job(job) = spec else { return Ok(()) };
-    let files = admit(object, old, &templates(job, object))?;
-    if let Some(files) = files {
-        Arc::make_mut(job).rules.files = Some(Arc::new(files));
+    let before = Arc::clone(job);
+    let templates = templates(&before, object);
+    if let Some(files) = admit(object, old, &templates)? {
+        let job = Arc::make_mut(job);
+        job.rules.files = Some(Arc::new(files));
+        checkpoint_dir::fit(job, object, &templates).map_err(|error| vec![error])?;
     }
     let named = At::root(object, "").metadata("annotations", ModelUse::ANNOTATION);
     let models = model_uses(named.text()).unwrap_or_default();
@@ -63,10 +71,11 @@ pub(crate) fn admit(
 
 fn read(object: &Value, templates: &[&str]) -> Result<Option<JobFiles>, Vec<FieldError>> {
     let root = At::root(object, "");
-    let [workdir, setup, outputs, models] = ANNOTATIONS.map(|key| root.metadata("annotations", key));
+    let [workdir, setup, outputs, models, ..] = ANNOTATIONS.map(|key| root.metadata("annotations", key));
     let mut errors = Vec::new();
     errors.extend(model_uses(models.text()).err().map(|rule| models.invalid(rule)));
     let mut files = JobFiles::default();
+    *files.checkpoint = checkpoint_dir::read(object, templates, &mut errors);
     match workdir.some_text().map(str::parse) {
         None => {}
         Some(Ok(digest)) => files.workdir = Some(digest),

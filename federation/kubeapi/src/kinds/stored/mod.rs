@@ -1,6 +1,7 @@
 //! The handling of a stored object of any kind: admission, rendering, rows and selection.
 
 pub(super) mod admit;
+mod checkpoint_dir;
 pub(super) mod column;
 pub(super) mod container_defaults;
 pub(super) mod downgrade;

@@ -111,3 +111,40 @@ fn only_optional_outputs_are_dropped_during_an_upgrade() {
         assert_eq!(files_of(&put.spec).and_then(|files| files.outputs), want, "{value} at {level}");
     }
 }
+
+#[test]
+fn work_kinds_read_their_checkpoint_folder() {
+    for (kind, text) in [
+        (&job::KIND, JOB),
+        (&job_set::KIND, JOB_SET),
+        (&pytorch_job::KIND, PYTORCH_JOB),
+        (&ray_job::KIND, RAY_JOB),
+        (&bare_pod::KIND, POD),
+    ] {
+        let object = annotated(kind, text, "muster.sh/checkpoint-dir", "./runs//first/");
+        let files = files_of(&admit(kind, object, None).unwrap().spec).unwrap();
+        assert_eq!(&*files.checkpoint.as_ref().unwrap().path, "runs/first");
+    }
+}
+
+#[test]
+fn a_checkpoint_folder_that_cannot_work_is_refused() {
+    for (setting, value, words) in [
+        ("checkpoint-dir", ".", "must not be the working folder"),
+        ("checkpoint-dir", "", "must not be the working folder"),
+        ("checkpoint-dir", "/", "must not be the working folder"),
+        ("checkpoint-dir", "a/../..", "must not leave"),
+        ("checkpoint-dir", "/muster/workdir", "of Muster"),
+        ("checkpoint-dir", "$MUSTER_OUTPUT/steps", "variables and URLs"),
+        ("checkpoint-dir", "s3://bucket/steps", "variables and URLs"),
+        ("checkpoint-marker", "*/done", "must be a file's name"),
+        ("checkpoint-settle", "0s", "checkpoint-settle"),
+        ("resume-from", "other/train", "a job of this namespace"),
+        ("placement-spec", r#"{"checkpoint": {"interval": "1m", "path": "/a"}}"#, "cannot be combined"),
+    ] {
+        let mut object = annotated(&bare_pod::KIND, POD, "muster.sh/checkpoint-dir", "out");
+        object["metadata"]["annotations"][format!("muster.sh/{setting}")] = json!(value);
+        let said = refusal(&bare_pod::KIND, object, None);
+        assert!(said.contains(words), "{setting}={value}: {said}");
+    }
+}

@@ -19,6 +19,7 @@ fn add_queue(drill: &mut Drill) {
         namespaces: Some(Selector::default()),
         is_strict: false,
         orders_by_usage: false,
+        min_runtime: Default::default(),
         stop: StopPolicy::None,
         preemption: Preemption { within_queue: PreemptionPolicy::LowerPriority, ..Preemption::default() },
         fungibility: Fungibility::default(),

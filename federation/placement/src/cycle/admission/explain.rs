@@ -125,6 +125,9 @@ impl<'a> Cycle<'a> {
             }
         }
         let mut obstacle = report.lacks_quota_or_room();
+        if let Some(end) = self.view.quotas().next_unprotected(job.queue, self.now) {
+            obstacle.message.push_str(&format!("; a minimum run time protects a job until {end}"));
+        }
         if self.is_held_by_history(job) {
             obstacle.message.push_str("; it may not repeat or reverse an earlier preemption");
         }

@@ -64,6 +64,9 @@ pub enum Turn {
 
 impl<'a> Round<'a> {
     pub fn new(cycle: &mut Cycle<'a>, queue: Queue<'a>, reach: Reach) -> Round<'a> {
+        if let Some(end) = cycle.view.quotas().next_unprotected(queue, cycle.now) {
+            cycle.wake_at(end);
+        }
         let line = |queue: Queue<'a>| {
             Line::new(cycle.view, queue, reach == Reach::Open && !queue.spec.is_strict, cycle.now)
         };

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use muster_model::{
-    AttemptState, Cluster, DurationMs, JobPhase, Key, Location, MemberName, Notice, Object, PriceClass,
-    TimeMs, Uid,
+    AttemptState, CheckpointRecord, Cluster, DurationMs, JobPhase, Key, Location, MemberName, Notice, Object,
+    PriceClass, TimeMs, Uid,
 };
 
 use super::View;
@@ -22,6 +22,8 @@ pub(super) struct Spot {
     wake_at: Option<TimeMs>,
     /// The saved work of unfinished jobs that have a deadline and have run before.
     saved_work: BTreeMap<Uid, DurationMs>,
+    /// The records of unfinished jobs with a checkpoint folder.
+    checkpoints: BTreeMap<Uid, Arc<CheckpointRecord>>,
     /// One future member of each burst pool.
     pools: BTreeMap<Key, Member>,
 }
@@ -56,6 +58,10 @@ impl View {
         self.spot.saved_work.get(&job).copied()
     }
 
+    pub(crate) fn checkpoints(&self, job: Uid) -> Option<&CheckpointRecord> {
+        self.spot.checkpoints.get(&job).map(Arc::as_ref)
+    }
+
     /// Returns the members, and those that burst pools could create.
     pub(crate) fn possible_members(&self) -> impl Iterator<Item = &Member> {
         self.members.values().chain(self.spot.pools.values())
@@ -75,13 +81,14 @@ impl View {
     }
 
     pub(super) fn update_saved_work(&mut self, old: Option<&Object>, new: Option<&Object>) {
-        let saved = |object: Option<&Object>| {
-            Some((object?.meta.uid, object?.job().filter(|job| !job.is_finished())?.saved_work?))
-        };
-        if let Some((uid, _)) = saved(old) {
-            self.spot.saved_work.remove(&uid);
+        if let Some(old) = old {
+            self.spot.saved_work.remove(&old.meta.uid);
+            self.spot.checkpoints.remove(&old.meta.uid);
         }
-        self.spot.saved_work.extend(saved(new));
+        let Some(new) = new else { return };
+        let Some(job) = new.job().filter(|job| !job.is_finished()) else { return };
+        self.spot.saved_work.extend(job.saved_work.map(|saved| (new.meta.uid, saved)));
+        self.spot.checkpoints.extend(job.checkpoints.clone().map(|record| (new.meta.uid, record)));
     }
 
     pub(super) fn set_pool(&mut self, key: &Key, object: Option<&Arc<Object>>) {

@@ -23,6 +23,8 @@ pub struct StoredCopy {
     pub places: Vec<Location>,
     /// Whether the bytes are in a team's own bucket.
     pub is_own_bucket: bool,
+    /// Whether the store keeps the bytes only while a transfer needs them.
+    pub is_relay: bool,
 }
 
 impl View {
@@ -54,12 +56,15 @@ impl View {
         let tree = object.and_then(|object| object.tree()).filter(|tree| !tree.is_upload());
         let copy = tree.and_then(|tree| match &tree.purpose {
             TreePurpose::Folder | TreePurpose::Relay(_) => {
-                Some(StoredCopy { places: tree.places.clone(), is_own_bucket: false })
+                let is_relay = tree.purpose != TreePurpose::Folder;
+                Some(StoredCopy { places: tree.places.clone(), is_own_bucket: false, is_relay })
             }
-            TreePurpose::Bucket(bucket) => {
-                Some(StoredCopy { places: bucket.place.iter().cloned().collect(), is_own_bucket: true })
-            }
-            TreePurpose::Output(_) => None,
+            TreePurpose::Bucket(bucket) => Some(StoredCopy {
+                places: bucket.place.iter().cloned().collect(),
+                is_own_bucket: true,
+                is_relay: false,
+            }),
+            TreePurpose::Output(_) | TreePurpose::Checkpoint(_) => None,
         });
         if replace(&mut self.store.trees, key, copy) {
             self.gained_if(|view| view.is_tree_of_dataset(key));

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use muster_model::{Location, MemberName, PendingReason, PriceClass};
 use muster_quota::Obstacle;
 
-use super::{Rejected, either};
+use super::Rejected;
+use super::display::either;
 use crate::reason::text::Human;
 
 impl Rejected {
@@ -59,6 +60,7 @@ impl Rejected {
             Rejected::CannotReadData(_) => "name `datasetVolume` in the member's entry".to_owned(),
             Rejected::AgentTooOld(_) => "upgrade the member's agent to the version of the hub".to_owned(),
             Rejected::NoJobFiles(_) => "run the job without a working folder, setup and outputs".to_owned(),
+            Rejected::CheckpointDirInImage => "add --workdir, or make --checkpoint-dir absolute".to_owned(),
             Rejected::CannotFence(_) => "set spec.partitionPolicy to Keep or DuplicateOk".to_owned(),
             Rejected::FenceTooShort { needed, .. } => format!(
                 "set spec.fenceAfter of the Placement above {}, or lower terminationGracePeriodSeconds",

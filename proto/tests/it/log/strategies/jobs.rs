@@ -259,6 +259,7 @@ pub fn job() -> Of<Job> {
         saved_work: option::of(duration()),
         arrival: any::<u64>().prop_map(|revision| Added(Revision(revision))),
         missing_outputs: vec(super::trees::missing_outputs(), 0..2),
+        checkpoints: option::of(super::checkpoints::record().prop_map(std::sync::Arc::new)),
         idle: option::of(super::gpu_use::idle_state().prop_map(Box::new)),
         workload: option::of(super::quota::workload(reservation).prop_map(Box::new)),
     })
@@ -324,6 +325,7 @@ pub fn attempt() -> Of<Attempt> {
         silence: option::of(silence()),
         meter: option::of(super::billing::meter().prop_map(Box::new)),
         rented: vec(super::billing::rented_gpus(), 0..2),
+        progress: option::of(super::checkpoints::progress()),
     })
 }
 

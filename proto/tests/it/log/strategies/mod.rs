@@ -24,6 +24,7 @@ macro_rules! one_of {
 mod billing;
 mod burst;
 mod chaos;
+mod checkpoints;
 mod clusters;
 mod commands;
 mod data;

@@ -150,6 +150,7 @@ fn queue() -> Of<ClusterQueue> {
         namespaces: option::of(selector()),
         is_strict: any::<bool>(),
         orders_by_usage: any::<bool>(),
+        min_runtime: duration().prop_map(Added),
         stop: select(StopPolicy::ALL.to_vec()),
         preemption: each!(Preemption {
             within_queue: rule(),

@@ -36,7 +36,11 @@ pub fn data_need() -> Of<DataNeed> {
         egress: money(),
         upload: option::of(money())
     });
-    each!(DataNeed { data: data_use(), fetch: option::of(fetch) })
+    each!(DataNeed {
+        data: data_use(),
+        fetch: option::of(fetch),
+        direct_bytes: option::of(any::<u64>()).prop_map(Added)
+    })
 }
 
 pub fn prefetch() -> Of<Prefetch> {

@@ -37,6 +37,7 @@ fn purpose() -> Of<TreePurpose> {
         bucket.prop_map(TreePurpose::Bucket),
         relay.prop_map(TreePurpose::Relay),
         output.prop_map(TreePurpose::Output),
+        super::checkpoints::stored().prop_map(TreePurpose::Checkpoint),
     ]
     .boxed()
 }
@@ -95,6 +96,7 @@ pub fn command() -> Of<TreeCommand> {
         commit.prop_map(TreeCommand::Commit),
         remove.prop_map(TreeCommand::Remove),
         report.prop_map(TreeCommand::Unstored),
+        super::checkpoints::report().prop_map(TreeCommand::Checkpoints),
     ]
     .boxed()
 }
@@ -104,6 +106,7 @@ pub fn job_files() -> Of<JobFiles> {
         workdir: option::of(digest()),
         setup: option::of(text()),
         outputs: option::of(one_of![Outputs::Required, Outputs::IfSupported]),
+        checkpoint: option::of(super::checkpoints::dir()).prop_map(Added),
     })
 }
 
