@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Opens an upload. Without `output` and `relayOf` it is a user's folder.
+/// Opens an upload. Without `output`, `relayOf` and `checkpoint` it is a user's folder.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct UploadRequest {
@@ -26,6 +26,9 @@ pub struct UploadRequest {
     /// Only for members: the digest of the dataset that a transfer needs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub relay_of: Option<String>,
+    /// Only for members: the checkpoint that these files are.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub checkpoint: Option<crate::checkpoints::CheckpointOrigin>,
 }
 
 /// The pod that wrote outputs.
@@ -169,6 +172,28 @@ pub struct PodOutput {
     pub log: String,
     /// A phrase on the files that were left out, such as links that leave the folder.
     pub left_out: Option<String>,
+}
+
+/// The stored checkpoints of a job.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct CheckpointList {
+    /// Sorted by slot. The first of each slot is the one that the next start restores.
+    pub items: Vec<CheckpointItem>,
+}
+
+/// One checkpoint.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct CheckpointItem {
+    /// The index in an array; 0 for other jobs.
+    pub slot: u32,
+    pub cluster: String,
+    /// When the program wrote it.
+    pub written: String,
+    /// Whether a program has failed right after restoring it.
+    pub is_suspect: bool,
+    pub tree: StoredTree,
 }
 
 /// Records the objects below a prefix of a team's own bucket, without copying them.

@@ -56,6 +56,25 @@ pub struct Explanation {
     /// The expected start of a job that waits.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub estimate: Option<Estimate>,
+    /// Set for a job with a checkpoint folder.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub checkpoints: Option<crate::checkpoints::CheckpointStatus>,
+    /// The pod of a failed gang that failed first. The others usually fail because of it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_failure: Option<FailedPod>,
+}
+
+/// A failed pod. Its last lines are in its log, which needs a right of its own.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct FailedPod {
+    pub pod: String,
+    /// The container that failed.
+    pub container: String,
+    pub cluster: String,
+    pub node: String,
+    /// The cause, such as its exit code.
+    pub evidence: String,
 }
 
 /// One execution of a job on one cluster.

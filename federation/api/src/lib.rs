@@ -19,6 +19,7 @@ pub mod audit;
 pub mod batch;
 pub mod burst;
 pub mod chaos;
+pub mod checkpoints;
 pub mod common;
 pub mod cost;
 pub mod files;

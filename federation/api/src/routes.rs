@@ -15,8 +15,8 @@ use crate::chaos::{Approval, Fault, FaultList, FaultOrder, GameDayPlan, InjectRe
 use crate::common::{Binary, Empty, NamespaceQuery, Success, SuccessStatus};
 use crate::cost::{CostQuery, CostReport};
 use crate::files::{
-    CommitRequest, Import, ImportRequest, MissingPacks, OutputList, PackOffer, PrefetchRequest, SignedUrl,
-    StoredTree, UploadRequest, UrlQuery,
+    CheckpointList, CommitRequest, Import, ImportRequest, MissingPacks, OutputList, PackOffer,
+    PrefetchRequest, SignedUrl, StoredTree, UploadRequest, UrlQuery,
 };
 use crate::fleet::{Fleet, MemberDetail};
 use crate::forecast::{Past, PastQuery};
@@ -82,6 +82,8 @@ routes! {
         AttemptQuery, Empty => OK DeclaredLost;
     /// Lists the stored outputs of a job, also after its deletion, and those of earlier pods and jobs.
     OUTPUTS: GET "/muster/v1/namespaces/{namespace}/jobs/{name}/outputs", JobQuery, () => OK OutputList;
+    /// Lists the stored checkpoints of a job with a checkpoint folder, also after its deletion.
+    CHECKPOINTS: GET "/muster/v1/namespaces/{namespace}/jobs/{name}/checkpoints", JobQuery, () => OK CheckpointList;
     /// Opens an upload, or opens it again. The client chooses its id: 32 random hexadecimal digits.
     OPEN_UPLOAD: PUT "/muster/v1/namespaces/{namespace}/uploads/{id}", (), UploadRequest => OK Success;
     /// Says which packs are missing and where to send them, and keeps the upload open.

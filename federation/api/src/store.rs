@@ -63,6 +63,7 @@ pub enum ItemKind {
     /// A member's dataset on its way to another member.
     Copy,
     Upload,
+    Checkpoint,
     /// A kind of a newer hub.
     #[default]
     #[serde(other)]

@@ -9,6 +9,7 @@
 
 pub mod audit;
 pub mod console;
+pub mod cost;
 pub mod counts;
 pub mod estimates;
 pub mod game_days;
@@ -24,6 +25,7 @@ pub mod prices;
 pub mod queues;
 pub mod services;
 pub mod silence;
+pub mod store;
 pub mod top;
 mod viewer;
 pub mod why;

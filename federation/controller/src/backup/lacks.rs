@@ -10,8 +10,7 @@ use bytes::Bytes;
 use muster_core::State;
 use muster_files::{Error, PackKey, ReadPacks, packs_of};
 use muster_model::{ContentDigest, Key, Kind, kinds};
-
-use crate::store::Contents;
+use muster_views::store::Contents;
 
 /// The room for names in a label. Readers of all versions refuse a label of 4 KiB.
 const LABEL_BYTES_MAX: usize = 2_000;

@@ -10,11 +10,11 @@ use jiff::tz::TimeZone;
 use muster_kubeapi::access::split_audit_name;
 use muster_model::{IntentId, Run, TimeMs, mutant};
 use muster_proto::history::{Booked, decode_booking};
+use muster_views::cost::{CostRow, Spending, Sums};
 
 use super::frame;
 use super::periods::{Per, day_of, end_of_day};
 use super::segment::{SegmentName, StreamName};
-use super::spending::{Spending, Sums};
 use super::stream::Page;
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
@@ -128,16 +128,6 @@ impl CostQuery {
         let end = TimeMs(self.until.0 - self.until.0 % DAY_MS);
         if is_summed && first < end { first..end } else { self.until..self.until }
     }
-}
-
-/// One row of the answer.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CostRow {
-    /// The value that the row is grouped by.
-    pub name: Arc<str>,
-    pub sums: Sums,
-    /// Micro-dollars by period, if the query asks for them.
-    pub periods: BTreeMap<String, i128>,
 }
 
 /// Day since 1970, namespace, member.

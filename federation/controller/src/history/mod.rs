@@ -20,7 +20,6 @@ mod payer;
 mod periods;
 mod scrub;
 mod segment;
-mod spending;
 mod store;
 mod stream;
 #[cfg(test)]
@@ -28,13 +27,12 @@ mod tests;
 mod verify;
 mod writer;
 
-pub use books::{By, CostQuery, CostRow, Table};
+pub use books::{By, CostQuery, Table};
 pub use frame::records as frame_records;
 pub use item::{Item, items_of};
 pub use payer::Payer;
 pub use periods::Per;
 pub use segment::{SegmentName, StreamName};
-pub use spending::{Spending, Sums};
 pub use store::{ExportedFile, Gap, Heads, HistoryConfig, hash_of, hex};
 pub use stream::StreamConfig;
 pub use verify::Verdict;

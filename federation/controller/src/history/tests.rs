@@ -18,10 +18,10 @@ use super::books::{By, CostQuery, Question};
 use super::item::Encoded;
 use super::periods::Per;
 use super::segment::{SegmentName, StreamName};
-use super::spending::Sums;
 use super::store::{Gap, Heads, HistoryConfig, Store};
 use super::stream::StreamConfig;
 use super::verify::verify;
+use muster_views::cost::Sums;
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
 

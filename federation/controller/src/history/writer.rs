@@ -8,10 +8,11 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use muster_core::ChainHead;
+use muster_views::cost::CostRow;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, oneshot, watch};
 
-use super::books::{CostQuery, CostRow, Question};
+use super::books::{CostQuery, Question};
 use super::item::Item;
 use super::scrub;
 use super::segment::{SegmentName, StreamName};

@@ -9,7 +9,6 @@
 //!
 //! `muster_store` makes the decisions. Callers check the rights; this module knows no users.
 
-mod contents;
 mod disk;
 mod fetch;
 mod handle;
@@ -18,10 +17,10 @@ mod room;
 mod scrub;
 mod templates;
 mod turns;
+mod unreadable;
 mod upkeep;
 mod uploads;
 
-pub use contents::{Contents, unreadable_trees};
 pub use fetch::removal_of;
 pub use handle::{Store, status_of};
 #[cfg(test)]
@@ -29,5 +28,6 @@ pub use scrub::verify_all;
 #[cfg(test)]
 pub use templates::renew_templates;
 pub use templates::{template_folders, template_users};
+pub use unreadable::unreadable_trees;
 pub use upkeep::start;
 pub use uploads::Uploads;

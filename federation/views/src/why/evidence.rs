@@ -4,7 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use muster_model::{Layer, MemberName, PodFailed};
+use muster_api::jobs::FailedPod;
+use muster_model::{Layer, MemberName, PodFailed, TimeMs};
 use muster_proto::federation::{ContainerState, PodMirror, PodPhase};
 
 /// Maximum distinct lines shown.
@@ -41,6 +42,37 @@ pub fn lines<'a>(pods: impl Iterator<Item = (&'a MemberName, &'a PodMirror)>) ->
         line.pods += 1;
     }
     lines.into_values().take(LINES_MAX).collect()
+}
+
+/// Returns the pod that failed first in a gang's last start.
+pub fn first_failure(pods: &[(&MemberName, &PodMirror)]) -> Option<FailedPod> {
+    let mut by_age = pods.to_vec();
+    by_age.sort_by_key(|(_, pod)| (pod.epoch, pod.created));
+    let last_of_rank: BTreeMap<_, _> =
+        by_age.into_iter().map(|(member, pod)| (pod.index, (member, pod))).collect();
+    let ended = last_of_rank.into_values().filter(|(_, pod)| pod.phase == PodPhase::Failed);
+    let failures = ended.filter_map(|(member, pod)| Some((first_exit(pod)?, member, pod, failed(pod)?.1)));
+    // Kubelets report whole seconds. Within one, code 1 comes last, because ranks that lose a peer exit with it.
+    let ((_, container), member, pod, evidence) =
+        failures.min_by_key(|((at, _), _, pod, _)| (*at, pod.exit_code == Some(1)))?;
+    Some(FailedPod {
+        pod: pod.name.clone(),
+        container: container.to_owned(),
+        cluster: member.to_string(),
+        node: pod.node.clone(),
+        evidence: evidence.chars().take(EVIDENCE_MAX).collect(),
+    })
+}
+
+/// Returns the time and the container of a pod's first failure. The pod itself ends later, with its helpers.
+fn first_exit(pod: &PodMirror) -> Option<(TimeMs, &str)> {
+    let exits = pod.containers.iter().filter_map(|container| match &container.state {
+        ContainerState::Terminated(end) if end.exit_code != Some(0) => {
+            Some((end.finished, container.name.as_str()))
+        }
+        _ => None,
+    });
+    exits.min().or(pod.finished.map(|at| (at, pod.container.as_str())))
 }
 
 /// Returns the layer that blocks or ended a pod, with the evidence.

@@ -1,5 +1,6 @@
 //! Explains the state of a stored job, for `muster why` and the console.
 
+mod checkpoints;
 mod evidence;
 mod failure;
 pub(crate) mod progress;
@@ -64,6 +65,11 @@ fn is_spreading(job: &Job) -> bool {
     job.phase == JobPhase::Active && job.spread.as_ref().is_some_and(|spread| spread.result.is_none())
 }
 
+fn is_failed_gang(job: &Job) -> bool {
+    let has_ranks = job.spec.completion.gang().is_some_and(|ranks| ranks > 1) && job.spread.is_none();
+    phase(job) == words::JobPhase::Failed && (has_ranks || job.spec.rules.child_jobs.is_some())
+}
+
 fn waits(job: &Job) -> bool {
     job.phase == JobPhase::Queued && job.reservation().is_none()
 }
@@ -98,6 +104,8 @@ fn stored_facts(
             .or_else(|| prices::cap_warning(state, key)),
         game_day: game_days::reports::about_job(state, object),
         idle: finding::about(key, job, observed.gpu_use, now),
+        checkpoints: checkpoints::status(job, now),
+        first_failure: if is_failed_gang(job) { evidence::first_failure(&observed.pods) } else { None },
         ..Explanation::default()
     }
 }

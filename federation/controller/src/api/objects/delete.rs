@@ -34,7 +34,27 @@ const CONCURRENT: usize = 64;
 /// 400 or 422 for options that make no sense, 404, 409 for a precondition that does not hold.
 pub async fn one(call: &Call, request: &Request, body: &Bytes) -> Answered {
     let wanted = Wanted::of(call, Endpoint::Object, &request.query)?;
-    let (mut options, key) = (options(call, request, body)?, lookup::key_of(request));
+    let (deleted, warnings) = perform(call, request, body).await?;
+    let response = match deleted {
+        Deleted::Object(object) => {
+            let item = lookup::item(&call.api.vault, request.resource, &object)?;
+            respond::object(request.resource, &wanted, StatusCode::OK, &item)?
+        }
+        Deleted::Status(body) => respond::finish(&wanted, StatusCode::OK, body.to_string().into_bytes())?,
+    };
+    Ok(respond::with_warnings(response, &warnings))
+}
+
+/// The answer to a deletion.
+pub enum Deleted {
+    Object(Arc<Object>),
+    Status(serde_json::Value),
+}
+
+/// Deletes one object, and returns the answer with its warnings.
+pub async fn perform(call: &Call, request: &Request, body: &Bytes) -> Result<(Deleted, Vec<String>), Status> {
+    let mut options = options(call, request, body)?;
+    let key = lookup::key_of(request);
     let precondition = precondition(&options, &key)?;
     let job = match call.api.hub.stale().load(&key) {
         None if request.resource.quirks.orphan_warning.is_some() => call.newest().await?.load(&key),
@@ -47,16 +67,14 @@ pub async fn one(call: &Call, request: &Request, body: &Bytes) -> Answered {
             Some(last) => Arc::new(last),
             None => {
                 let body = status::deleted(request.resource, &object.key.name, &object.meta.uid.to_string());
-                let response = respond::finish(&wanted, StatusCode::OK, body.to_string().into_bytes())?;
-                return Ok(respond::with_warnings(response, &warnings));
+                return Ok((Deleted::Status(body), warnings));
             }
         },
         Ok(Answer::Deleting(object) | Answer::Stored(object)) => object,
         Ok(_) => return Err(Status::internal("the deletion returned no object")),
         Err(rejection) => return Err(refusal::of_delete(request.resource, &rejection)),
     };
-    let item = lookup::item(&call.api.vault, request.resource, &object)?;
-    Ok(respond::with_warnings(respond::object(request.resource, &wanted, StatusCode::OK, &item)?, &warnings))
+    Ok((Deleted::Object(object), warnings))
 }
 
 /// Applies Kubernetes' defaults to the deletion of a job that another controller manages. Returns a warning, if any.

@@ -8,6 +8,7 @@
 //!
 //! The leader serves uploads. Any replica serves reads, and fetches the packs that it lacks.
 
+pub mod checkpoints;
 pub mod outputs;
 mod pod_outputs;
 mod trees;
@@ -18,6 +19,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::{Method, StatusCode};
+use muster_api::checkpoints::{CheckpointReport, CheckpointSlot};
 use muster_api::files::UnstoredReport;
 use muster_kubeapi::access::Action;
 use muster_kubeapi::status::Status;
@@ -147,11 +149,16 @@ pub async fn answer_member(
     let (path, query) = uri.split_once('?').unwrap_or((uri, ""));
     let path = path.strip_prefix("/muster/v1/").ok_or_else(Status::path_not_found)?;
     let parts: Vec<&str> = path.split('/').collect();
-    if let ["namespaces", namespace, UnstoredReport::PATH] = parts[..]
+    if let ["namespaces", namespace, subject] = parts[..]
         && method == Method::PUT
     {
         let call = StoreCall::begin(uploads, Caller::Member(member), namespace).await?;
-        return Box::pin(pod_outputs::count_unstored(&call, member, &body)).await;
+        return match subject {
+            UnstoredReport::PATH => Box::pin(pod_outputs::count_unstored(&call, member, &body)).await,
+            CheckpointSlot::PATH => Box::pin(checkpoints::list_slot(&call, member, &body)).await,
+            CheckpointReport::PATH => Box::pin(checkpoints::report(&call, member, &body)).await,
+            _ => Err(Status::path_not_found()),
+        };
     }
     let (verb, wanted) = route(&method, &parts).ok_or_else(Status::path_not_found)?;
     if method != wanted {

@@ -15,7 +15,7 @@ use muster_model::{
 
 use super::chaos::{self, ChaosVerb};
 use super::console::{self, ConsoleVerb};
-use super::files::{self, FilesVerb, outputs, usage};
+use super::files::{self, FilesVerb, checkpoints, outputs, usage};
 use super::gpu_use::{self, UseVerb};
 use super::idle::{self, IdleVerb};
 use super::models::{self, ModelVerb};
@@ -58,6 +58,8 @@ pub enum Verb {
     StoreUse(String),
     /// List a job's outputs.
     Outputs(String, String),
+    /// List a job's checkpoints.
+    Checkpoints(String, String),
     /// Record the listing of a team's bucket.
     Import(String),
     /// Bring a dataset to a member.
@@ -156,6 +158,9 @@ pub fn route(method: &Method, path: &str) -> Option<Result<Verb, Status>> {
         ["muster", "v1", "namespaces", namespace, "jobs", name, "outputs"] => {
             (Verb::Outputs(own(namespace), own(name)), Method::GET)
         }
+        ["muster", "v1", "namespaces", namespace, "jobs", name, "checkpoints"] => {
+            (Verb::Checkpoints(own(namespace), own(name)), Method::GET)
+        }
         ["muster", "v1", "namespaces", namespace, "datasets", name, "prefetch"] => {
             (Verb::Prefetch(own(namespace), own(name)), Method::POST)
         }
@@ -227,6 +232,7 @@ pub async fn answer(call: &Call, verb: Verb, body: Bytes) -> Answered {
         Verb::Files(verb) => Box::pin(files::answer_user(call, &verb, body)).await,
         Verb::StoreUse(namespace) => Box::pin(usage::list(call, &namespace)).await,
         Verb::Outputs(namespace, name) => Box::pin(outputs::list(call, &namespace, &name)).await,
+        Verb::Checkpoints(namespace, name) => Box::pin(checkpoints::list(call, &namespace, &name)).await,
         Verb::Import(namespace) => Box::pin(imports::import(call, &namespace, &body)).await,
         Verb::Prefetch(namespace, name) => Box::pin(datasets::prefetch(call, &namespace, &name, &body)).await,
         Verb::Models(verb) => Box::pin(models::answer(call, verb, &body)).await,

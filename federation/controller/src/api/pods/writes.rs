@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::header::{ACCEPT, CONTENT_TYPE, WARNING};
-use http::{HeaderName, HeaderValue, StatusCode};
+use http::header::CONTENT_TYPE;
+use http::{HeaderValue, StatusCode};
 use muster_admission::metadata;
 use muster_kubeapi::document::{self, Encoding};
 use muster_kubeapi::kinds::CREATED_BY;
@@ -25,7 +25,7 @@ use crate::api::http::respond::{self, Answered, Wanted};
 use crate::api::http::{proxy_out, refusal};
 use crate::api::items::item::Templates;
 use crate::api::objects::reply::Reply;
-use crate::api::objects::{apply, delete, write};
+use crate::api::objects::{apply, delete, lookup, write};
 use crate::members::MirroredPod;
 
 /// Stored Pods, finished ones included. The leader keeps all of them in memory.
@@ -96,17 +96,17 @@ async fn delete_stored(
     let version = &mut options.preconditions.resource_version;
     *version = version.map(|given| revision(request, &given.to_string(), before.as_deref())).transpose()?;
     let translated = Request { options, ..request.clone() };
-    let (head, deleted) =
-        delete::one(&with_json(call, ACCEPT), &translated, &Bytes::new()).await?.into_parts();
-    let deleted = axum::body::to_bytes(deleted, usize::MAX)
-        .await
-        .map_err(|error| Status::internal(&error.to_string()))?;
-    let pod = shown(call, request, respond::parsed(&deleted)?, before).await;
-    let mut response = respond::finish(wanted, head.status, pod.to_string().into_bytes())?;
-    response
-        .headers_mut()
-        .extend(head.headers.get_all(WARNING).iter().map(|warning| (WARNING, warning.clone())));
-    Ok(response)
+    let (deleted, warnings) = delete::perform(call, &translated, &Bytes::new()).await?;
+    let answer = match deleted {
+        delete::Deleted::Status(status) => status,
+        delete::Deleted::Object(object) => {
+            let item = lookup::item(&call.api.vault, request.resource, &object)?;
+            respond::parsed(item.render().as_bytes())?
+        }
+    };
+    let pod = shown(call, request, answer, before).await;
+    let response = respond::finish(wanted, StatusCode::OK, pod.to_string().into_bytes())?;
+    Ok(respond::with_warnings(response, &warnings))
 }
 
 async fn store(
@@ -126,9 +126,7 @@ async fn store(
         Verb::Update => {
             let mut decoded = write::decoded(call, request, body)?;
             translate_object(request, &mut decoded.object, before)?;
-            let reply =
-                write::update(&with_json(call, CONTENT_TYPE), request, &decoded.object.to_string().into())
-                    .await?;
+            let reply = write::update(&with_json(call), request, &decoded.object.to_string().into()).await?;
             Ok(reply.after(decoded.warnings))
         }
         Verb::Patch if apply::is_asked(call, request) => {
@@ -253,9 +251,9 @@ fn belongs(mirror: &MirroredPod) -> String {
     format!("pod {} belongs to {kind} {}", mirror.name(), job.name)
 }
 
-/// Returns the call with one header set to JSON.
-fn with_json(call: &Call, header: HeaderName) -> Call {
+/// Returns the call with JSON as the type of its body.
+fn with_json(call: &Call) -> Call {
     let mut parts = http::request::Parts::clone(&call.parts);
-    parts.headers.insert(header, HeaderValue::from_static("application/json"));
+    parts.headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     Call { parts: Arc::new(parts), ..call.clone() }
 }

@@ -63,6 +63,9 @@ impl<'a> StoreCall<'a> {
                 TreePurpose::Output(Output { member, .. }) | TreePurpose::Relay(Relay { member, .. }),
                 Caller::Member(caller),
             ) => member == caller,
+            (TreePurpose::Checkpoint(checkpoint), Caller::Member(caller)) => {
+                checkpoint.writer.member == *caller
+            }
             _ => false,
         };
         if is_own { Ok(Some(lease)) } else { Err(forbidden("this upload is not yours; choose another id")) }
@@ -124,6 +127,9 @@ impl<'a> StoreCall<'a> {
     }
 
     fn check_member_reads(&self, member: &MemberName, name: &str) -> Result<(), Status> {
+        if self.restores_at(member, name) {
+            return Ok(());
+        }
         let digest = name.parse().ok().filter(|digest| self.is_needed_at(member, *digest));
         let Some(digest) = digest else {
             return Err(forbidden("no attempt or transfer of this member names these files"));
@@ -135,6 +141,16 @@ impl<'a> StoreCall<'a> {
             return Ok(());
         }
         Err(forbidden("this member is outside of the dataset's allowedRegions"))
+    }
+
+    /// Whether the tree is a checkpoint of a job that has an attempt on this member.
+    fn restores_at(&self, member: &MemberName, name: &str) -> bool {
+        let tree = self.state.tree(&Key::new(kinds::TREE, self.namespace, name));
+        let Some(Tree { purpose: TreePurpose::Checkpoint(checkpoint), .. }) = tree else { return false };
+        let job =
+            self.state.get(&checkpoint.writer.job).filter(|job| job.meta.uid == checkpoint.writer.job_uid);
+        let mut attempts = job.into_iter().flat_map(|job| self.state.attempts_of(job));
+        attempts.any(|(_, attempt)| attempt.assignment.member == *member)
     }
 
     fn is_needed_at(&self, member: &MemberName, digest: ContentDigest) -> bool {

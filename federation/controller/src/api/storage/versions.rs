@@ -133,6 +133,10 @@ fn origin(
         (TreePurpose::Relay(_), _) => {
             Err(invalid("tree", "is a member's copy of a dataset; upload the folder"))
         }
+        (TreePurpose::Checkpoint(_), _) => Err(invalid(
+            "tree",
+            "is a checkpoint; fetch it with `muster outputs --checkpoint`, and register the folder",
+        )),
         (TreePurpose::Output(output), _) => {
             let lineage = lineage_of(&store.state, &Key::run(&output.job, output.epoch))?;
             Ok(Some(Lineage { inputs: output.inputs.data.clone(), ..lineage }))

@@ -224,7 +224,7 @@ async fn a_member_reads_nothing_that_a_dataset_keeps_from_its_region() {
     let data = DataUse { dataset: "open".into(), version: "v1".into(), digest: tree.name.parse().unwrap() };
     let fetch = DataFetch { source: MemberName::new(""), bytes: 3, egress: MicroUsd(0), upload: None };
     let payer = Key::new(kinds::DATASET, "default", "open");
-    let prefetch = Prefetch { payer, target: member.clone(), need: DataNeed { data, fetch: Some(fetch) } };
+    let prefetch = Prefetch { payer, target: member.clone(), need: DataNeed::new(data, Some(fetch)) };
     let based_on = world.hub.stale().revision();
     let plan = Plan { based_on, prefetches: vec![prefetch], ..Plan::default() };
     let answer = world.hub.propose(Command::CommitPlan(plan)).await.unwrap();

@@ -51,6 +51,7 @@ fn attempt(state: &State, namespace: &str, body: &str, epoch: u64) -> Arc<Desire
         children: muster_model::ChildProgress::default(),
         active_deadline_left: None,
         checkpoint: None,
+        direct_data: Vec::new(),
         data: vec![],
     })
 }

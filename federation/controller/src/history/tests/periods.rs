@@ -3,13 +3,14 @@
 use jiff::tz::TimeZone;
 use muster_model::*;
 use muster_proto::history::{Booked, decode_booking, encode_booking};
+use muster_views::cost::{CostRow, Spending, Sums};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use tempfile::TempDir;
 
 use super::{booking, encoded, open};
 use crate::history::books::Question;
-use crate::history::{By, CostQuery, CostRow, Per, Spending, StreamName, Sums, Table};
+use crate::history::{By, CostQuery, Per, StreamName, Table};
 
 fn hour(number: u64) -> TimeMs {
     TimeMs(number * DurationMs::HOUR.0)

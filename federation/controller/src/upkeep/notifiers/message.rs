@@ -75,7 +75,9 @@ fn topic_of(event: &EventSpec) -> Option<NotifierTopic> {
     Some(match &*event.reason {
         "Completed" if is_job => NotifierTopic::JobCompleted,
         "Failed" if is_job => NotifierTopic::JobFailed,
-        "OutputsNotStored" | "OutputsStored" | "OutputsLost" | "OutputsRemoved" => NotifierTopic::Outputs,
+        "OutputsNotStored" | "OutputsStored" | "OutputsLost" | "OutputsRemoved" | "CheckpointsMissing" => {
+            NotifierTopic::Outputs
+        }
         "IdleWarning" | "IdleSuspended" | "IdleDeleted" => NotifierTopic::Idle,
         "Lapsed" | "ClusterUnreachable" | "DeclaredLost" if about.is(kinds::CLUSTER) => {
             NotifierTopic::MemberLost
@@ -121,6 +123,7 @@ mod tests {
             (job(), "Failed", "muster", Some("JobFailed")),
             (job(), "Failed", "member east", None),
             (job(), "OutputsNotStored", "muster", Some("Outputs")),
+            (job(), "CheckpointsMissing", "muster", Some("Outputs")),
             (job(), "IdleSuspended", "muster", Some("Idle")),
             (job(), "IdleCleared", "muster", None),
             (job(), "ClusterUnreachable", "muster", None),

@@ -118,7 +118,7 @@ pub async fn count_unstored(call: &StoreCall<'_>, member: &MemberName, body: &[u
     Ok(json(&Success::new()))
 }
 
-fn job_key(call: &StoreCall<'_>, kind: &str, name: &str) -> Result<Key, Status> {
+pub fn job_key(call: &StoreCall<'_>, kind: &str, name: &str) -> Result<Key, Status> {
     let Some((kind, ..)) = kinds::WORK.into_iter().find(|(known, ..)| *known == kind) else {
         return Err(invalid("output.kind", "is not a kind of job"));
     };
@@ -158,7 +158,7 @@ fn guessed_details(state: &State, output: &Output) -> OutputDetails {
     OutputDetails { serial, ..OutputDetails::default() }
 }
 
-fn shortened(text: &str) -> Arc<str> {
+pub fn shortened(text: &str) -> Arc<str> {
     text.chars().take(Unstored::MESSAGE_CHARS_MAX).collect::<String>().into()
 }
 

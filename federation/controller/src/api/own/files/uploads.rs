@@ -9,8 +9,8 @@ use muster_model::{
     Answer, CommitUpload, DatasetSpec, DurationMs, Key, Relay, Tree, TreeCommand, TreePurpose,
 };
 
-use super::pod_outputs;
 use super::trees::describe;
+use super::{checkpoints, pod_outputs};
 use crate::api::http::call::parsed;
 use crate::api::http::refusal::invalid;
 use crate::api::storage::caller::{Caller, StoreCall, forbidden, json, parse_digest};
@@ -30,7 +30,7 @@ pub async fn open(call: &StoreCall<'_>, id: &str, body: &[u8]) -> Result<Bytes, 
     let keep = if request.dataset_regions.is_some() || request.relay_of.is_some() {
         DurationMs::HOUR
     } else {
-        call.store.config.retention(request.output.is_some())
+        call.store.config.retention(request.output.is_some() || request.checkpoint.is_some())
     };
     call.open(upload, purpose, request.bytes, keep).await?;
     Ok(json(&Success::new()))
@@ -93,6 +93,12 @@ fn pack_of(digest: &str, bytes: u64) -> Result<Pack, Status> {
 }
 
 async fn purpose(call: &StoreCall<'_>, request: &UploadRequest) -> Result<TreePurpose, Status> {
+    if let Some(origin) = &request.checkpoint {
+        let Caller::Member(member) = call.caller else {
+            return Err(forbidden("only members may set checkpoint"));
+        };
+        return checkpoints::stored(call, member, origin).map(TreePurpose::Checkpoint);
+    }
     match (call.caller, &request.output, &request.relay_of) {
         (Caller::User(_), None, None) => Ok(TreePurpose::Folder),
         (Caller::User(_), ..) => Err(forbidden("only members may set output or relayOf")),

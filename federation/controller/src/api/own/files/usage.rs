@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use muster_api::routes;
-use muster_api::store::{Deletion, StoreItem, StoreQuery, StoreUse};
-use muster_core::State;
+use muster_api::store::{StoreItem, StoreQuery, StoreUse};
 use muster_files::Pack;
 use muster_kubeapi::access::Action;
-use muster_model::{Key, Object, Rejection, Tree, TreePurpose, kinds};
+use muster_model::{Key, Rejection, Tree, kinds};
 use muster_store::trees;
+use muster_views::store::item;
 
 use crate::api::http::call::Call;
 use crate::api::http::proxy_out::at_leader;
@@ -19,12 +19,10 @@ use crate::api::http::refusal;
 use crate::api::http::respond::{self, Answered};
 use crate::api::storage::caller::{Caller, StoreCall};
 use crate::blocking;
-use crate::store::{Contents, status_of, template_users, unreadable_trees};
+use crate::store::{status_of, template_users, unreadable_trees};
 
 const ITEMS_DEFAULT: u64 = 1_000;
 const ITEMS_MAX: u64 = 100_000;
-/// All jobs of a sweep can share one working folder.
-const OWNERS_MAX: usize = 20;
 const ID_DIGITS: usize = 12;
 
 /// The list has names and sizes, but no content. Each removal needs its own right.
@@ -60,6 +58,7 @@ pub async fn list(call: &Call, namespace: &str) -> Answered {
         });
         let templates = template_users(state, Some(namespace));
         let describe = |(key, tree): &(&Key, &Tree)| StoreItem {
+            id: id_of(key),
             // Tiny packs count as whole blocks, which would look like an error here.
             own_bytes: measured.own_bytes[*key].min(tree.bytes),
             unreadable: unreadable.contains(key),
@@ -72,56 +71,6 @@ pub async fn list(call: &Call, namespace: &str) -> Answered {
         &routes::STORE_USE,
         &StoreUse { quota_bytes, used_bytes: measured.used_bytes, items, omitted },
     )
-}
-
-/// Describes a tree. `templates` has the working folder and the owner of each template.
-fn item(state: &State, key: &Key, tree: &Tree, templates: &BTreeSet<(Key, Key)>) -> StoreItem {
-    let mut contents = Contents::of(state, key, tree);
-    let mut is_in_template = false;
-    for (_, owner) in templates.iter().filter(|(folder, _)| folder == key) {
-        contents.owners.insert(Contents::name_of(owner));
-        is_in_template = true;
-    }
-    let is_used = is_in_template || state.is_tree_used(key);
-    StoreItem {
-        id: id_of(key),
-        name: key.name.to_string(),
-        kind: contents.kind,
-        owners: contents.owners.into_iter().take(OWNERS_MAX).collect(),
-        pod: contents.pod,
-        bytes: tree.bytes,
-        expires: (!is_used).then(|| tree.expires.to_string()),
-        removal: if is_in_template { Vec::new() } else { removal(state, key, tree).unwrap_or_default() },
-        ..StoreItem::default()
-    }
-}
-
-/// Returns the requests that remove a tree with its datasets and models, or `None` if something else needs it.
-fn removal(state: &State, key: &Key, tree: &Tree) -> Option<Vec<Deletion>> {
-    // Only a member may end its own upload.
-    if tree.is_upload() && tree.purpose != TreePurpose::Folder {
-        return None;
-    }
-    let mut deletions =
-        state.users_of_tree(key).map(|user| deletion_of(user, tree)).collect::<Option<Vec<Deletion>>>()?;
-    // An alias can keep a model's version. That refusal must come before any dataset is deleted.
-    deletions.sort_by_key(|deletion| !deletion.path.starts_with("/muster/"));
-    deletions
-        .push(Deletion { path: routes::REMOVE_TREE.uri(&[&key.namespace, &key.name], &()), owner: None });
-    Some(deletions)
-}
-
-fn deletion_of(user: &Object, tree: &Tree) -> Option<Deletion> {
-    // A dataset also keeps the earlier versions that jobs read. Its deletion would take the present one too.
-    if user.dataset()?.spec.digest != tree.root {
-        return None;
-    }
-    let Key { namespace, name, .. } = &user.key;
-    let path = match Contents::model_version(user) {
-        Some((model, version)) => routes::DELETE_MODEL_VERSION.uri(&[namespace, model, version], &()),
-        None => format!("/apis/muster.sh/v1alpha1/namespaces/{namespace}/datasets/{name}"),
-    };
-    Some(Deletion { path, owner: Some(Contents::name_of_user(user)) })
 }
 
 /// The names of outputs are long, and differ only at their ends.

@@ -1,6 +1,5 @@
 //! The cost report: the ledger's bookings, and the live attempts with their cost so far.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -10,16 +9,15 @@ use muster_api::routes;
 use muster_core::State;
 use muster_kubeapi::access::Action;
 use muster_kubeapi::status::Status;
-use muster_model::{CostKind, FleetUse, Key, MicroUsd, Run, TimeMs, UseTotals, kinds, level};
+use muster_model::{FleetUse, Key, TimeMs, kinds, level};
+use muster_views::cost::{CostRow, Spending, totals_so_far};
 
 use super::{blocking, caught_up, gaps};
 use crate::api::access::authz;
 use crate::api::http::call::Call;
 use crate::api::http::respond::{self, Answered};
 use crate::api::http::{proxy_out, query};
-use crate::history::{
-    By, CostQuery, CostRow, HistoryError, Payer, Per, Spending, StreamName, Sums, Table, hex,
-};
+use crate::history::{By, CostQuery, HistoryError, Payer, Per, StreamName, Table, hex};
 
 /// Reports costs: from the ledger for finished attempts, and accrued so far for live ones.
 ///
@@ -55,25 +53,19 @@ async fn report(call: &Call, state: &State, query: cost::CostQuery) -> Result<Co
     let asked = question.clone();
     let copy = state.clone();
     let fleet = call.api.hub.gpu_use();
-    let rows = blocking(move || {
+    let sums = blocking(move || {
         let open = open_rows(&copy, &asked, &shows, &fleet, now)?;
-        Ok(merged(history.cost_within(asked, &shows)?, open))
+        Ok(muster_views::cost::report(history.cost_within(asked, &shows)?, open))
     })
     .await?;
-    let mut all = Sums::default();
-    rows.values().for_each(|row| all.plus(&row.all()));
     let missing = gaps(call, StreamName::Ledger);
     Ok(CostReport {
         by: query.by.unwrap_or_else(|| "namespace".to_owned()),
         since: question.since.to_string(),
         until: question.until.min(now).to_string(),
         time_zone: query.time_zone.unwrap_or_else(|| "UTC".to_owned()),
-        currency: "USD".to_owned(),
-        rows: rows.iter().map(|(name, row)| row.shown(name)).collect(),
-        total: money(all.total()),
         ledger: Ledger { sequence: question.up_to, hash: hex(&state.ledger().hash), missing },
-        idle: money(all.idle),
-        simulated: all.simulated > 0,
+        ..sums
     })
 }
 
@@ -150,46 +142,6 @@ fn shown_namespaces(call: &Call, only: Option<String>) -> Result<impl Fn(&str) -
     })
 }
 
-/// A cost row with booked and still accruing amounts.
-#[derive(Default)]
-struct Row {
-    booked: Sums,
-    open: Sums,
-    periods: BTreeMap<String, i128>,
-}
-
-impl Row {
-    fn all(&self) -> Sums {
-        let mut all = self.booked;
-        all.plus(&self.open);
-        all
-    }
-
-    fn shown(&self, name: &str) -> cost::CostRow {
-        let all = self.all();
-        let lines = CostKind::ALL
-            .into_iter()
-            .filter(|kind| all.line(*kind) != 0)
-            .map(|kind| (kind.word().to_owned(), money(all.line(kind))))
-            .collect();
-        cost::CostRow {
-            name: name.to_owned(),
-            runs: self.booked.runs,
-            open: self.open.runs,
-            gpu_hours: thousandths(all.gpu_ms / 3600),
-            lost_gpu_hours: thousandths(all.lost_gpu_ms / 3600),
-            lines,
-            booked: money(self.booked.total()),
-            open_total: money(self.open.total()),
-            total: money(all.total()),
-            measured_gpu_hours: thousandths(all.measured_gpu_ms / 3600),
-            idle_gpu_hours: thousandths(all.idle_gpu_ms / 3600),
-            idle: money(all.idle),
-            periods: self.periods.iter().map(|(period, amount)| (period.clone(), money(*amount))).collect(),
-        }
-    }
-}
-
 /// Returns the rows of the costs that are not booked yet.
 fn open_rows(
     state: &State,
@@ -209,47 +161,4 @@ fn open_rows(
         }
     }
     Ok(table.into_rows())
-}
-
-/// Joins the booked and the open rows by name.
-fn merged(booked: Vec<CostRow>, open: Vec<CostRow>) -> BTreeMap<Arc<str>, Row> {
-    let row =
-        |row: CostRow| (row.name, Row { booked: row.sums, open: Sums::default(), periods: row.periods });
-    let mut rows: BTreeMap<Arc<str>, Row> = booked.into_iter().map(row).collect();
-    for CostRow { name, sums, periods } in open {
-        let row = rows.entry(name).or_default();
-        row.open = sums;
-        for (period, amount) in periods {
-            *row.periods.entry(period).or_default() += amount;
-        }
-    }
-    rows
-}
-
-/// Returns the totals that a live run's member has last reported.
-fn totals_so_far(fleet: &FleetUse, run: &Run) -> Option<UseTotals> {
-    // The epoch of a pool's overhead is the number of an intent.
-    if run.is_pool_overhead() {
-        return None;
-    }
-    let reported = &fleet.0.get(&run.cluster)?.attempts;
-    let found = reported.binary_search_by_key(&run.epoch, |one| one.epoch).ok()?;
-    Some(reported[found].totals)
-}
-
-/// Micro-dollars as an exact decimal text.
-fn money(micro: i128) -> String {
-    match i64::try_from(micro) {
-        Ok(amount) => MicroUsd(amount).to_string(),
-        Err(_) => format!(
-            "{}{}.{:06}",
-            if micro < 0 { "-" } else { "" },
-            micro.abs() / 1_000_000,
-            micro.abs() % 1_000_000
-        ),
-    }
-}
-
-fn thousandths(amount: u128) -> String {
-    format!("{}.{:03}", amount / 1000, amount % 1000)
 }

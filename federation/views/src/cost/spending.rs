@@ -205,7 +205,7 @@ impl Sums {
     }
 
     /// Subtracts `other` from these totals.
-    pub(super) fn minus(&mut self, other: &Sums) {
+    pub fn minus(&mut self, other: &Sums) {
         self.parts = self.parts.saturating_sub(other.parts);
         self.runs = self.runs.saturating_sub(other.runs);
         self.lines.iter_mut().zip(other.lines).for_each(|(line, less)| *line -= less);

@@ -1,15 +1,11 @@
 //! Names the job, dataset or model that a stored tree belongs to.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 
 use muster_api::store::ItemKind;
 use muster_core::State;
-use muster_files::PackKey;
 use muster_model::{Key, Object, Tree, TreePurpose};
-use muster_store::{Finding, trees};
-
-use super::handle::Store;
 
 /// The content of a tree, and the objects that it belongs to.
 pub struct Contents {
@@ -31,6 +27,10 @@ impl Contents {
                 owners.insert(Contents::name_of(&output.job));
                 pod = Some(output.pod.to_string());
                 ItemKind::Outputs
+            }
+            TreePurpose::Checkpoint(checkpoint) => {
+                owners.insert(Contents::name_of(&checkpoint.writer.job));
+                ItemKind::Checkpoint
             }
             TreePurpose::Relay(_) => ItemKind::Copy,
             _ if users.iter().any(|user| user.is_model_version()) => ItemKind::Model,
@@ -69,27 +69,9 @@ impl fmt::Display for Contents {
         match &self.pod {
             Some(pod) => write!(f, "the outputs of {owners} (pod {pod})"),
             None if matches!(self.kind, ItemKind::Dataset | ItemKind::Model) => f.write_str(&owners),
+            None if self.kind == ItemKind::Checkpoint => write!(f, "a checkpoint of {owners}"),
             None if owners.is_empty() => write!(f, "the unused folder {}", self.key.name),
             None => write!(f, "the folder of {owners}"),
         }
     }
-}
-
-/// Returns the trees that this replica cannot read from anywhere.
-pub fn unreadable_trees(store: &Store, state: &State) -> Vec<(Key, Contents, Finding)> {
-    let mut unreadable = BTreeMap::new();
-    for (root, finding) in store.copies.lock().failures().filter(|(_, finding)| finding.is_unreadable()) {
-        unreadable.insert(root.clone(), finding);
-    }
-    if unreadable.is_empty() {
-        return Vec::new();
-    }
-    let mut found = Vec::new();
-    for (key, tree) in trees(state, None) {
-        let finding = tree.root.and_then(|root| unreadable.get(&PackKey::new(&key.namespace, root)));
-        if let Some(finding) = finding {
-            found.push((key.clone(), Contents::of(state, key, tree), *finding));
-        }
-    }
-    found
 }
