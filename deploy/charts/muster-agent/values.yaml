@@ -19,7 +19,8 @@ namespaces: []
 replicas: 1
 
 # Storage for the agent's state, including the member's identity, and outputs until they are stored.
-storage: 1Gi
+# None: the installed size, or else 20Gi, the store's default quota of a namespace.
+storage: ""
 # None: the cluster's default. A new EKS cluster has no default.
 storageClass: ""
 # A volume for the cache of datasets and working folders, as in a Pod: {emptyDir: {sizeLimit: 50Gi}}. None: they share the storage above.

@@ -19,7 +19,8 @@ membersService: {annotations: {}}
 service: {type: LoadBalancer, annotations: {}}
 
 # Storage for each replica's log, snapshots and history, and for the file store unless it has a bucket.
-storage: 10Gi
+# None: the installed size, or else 128Gi, which holds the store's default limit, or 10Gi with a bucket.
+storage: ""
 # None: the cluster's default. A new EKS cluster has no default.
 storageClass: ""
 

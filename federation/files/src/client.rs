@@ -1,6 +1,6 @@
 //! Uses the hub's store from a client or an agent. Packs go through the hub, or directly to and from a bucket.
 
-mod signed;
+pub(crate) mod signed;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -24,8 +24,9 @@ use serde::de::DeserializeOwned;
 use tokio::sync::Semaphore;
 
 use self::signed::Bucket;
+use crate::entry::Entry;
 use crate::error::Error;
-use crate::manifest::Manifest;
+use crate::manifest::{self, Manifest};
 use crate::pack::{Pack, ReadPacks, Report, WritePacks, blocking};
 use crate::scan::Scan;
 use crate::upload::upload;
@@ -66,8 +67,8 @@ pub struct RemoteTree {
 }
 
 /// An open upload.
-struct Upload<'a> {
-    client: &'a Client,
+pub struct Upload {
+    client: Client,
     id: String,
     request: UploadRequest,
     puts: Semaphore,
@@ -87,22 +88,30 @@ impl Client {
         request: UploadRequest,
         report: Report<'_>,
     ) -> Result<StoredTree, Error> {
+        let lease = self.open(UploadRequest { bytes: scan.pack_bytes_max(), ..request }).await?;
+        let root = upload(&lease, scan, report).await;
+        lease.close(root).await
+    }
+
+    /// Opens an upload whose packs the caller sends. If it is dropped, its lease expires.
+    pub async fn open(&self, request: UploadRequest) -> Result<Upload, Error> {
         let mut random = [0; 16];
         aws_lc_rs::rand::fill(&mut random).expect("the system has a random source");
         let id = format!("{:032x}", u128::from_be_bytes(random));
-        let request = UploadRequest { bytes: scan.pack_bytes_max(), ..request };
-        let commit_patience = self.patience + Duration::from_secs(request.bytes / COMMIT_BYTES_PER_SECOND);
-        let lease = Upload { client: self, id, request, puts: Semaphore::new(PUTS_MAX) };
+        let lease = Upload { client: self.clone(), id, request, puts: Semaphore::new(PUTS_MAX) };
         self.retry(|| lease.open()).await?;
-        let result = match upload(&lease, scan, report).await {
-            Ok(root) => self.retry_within(commit_patience, || lease.commit(root)).await,
-            Err(error) => Err(error),
-        };
-        if result.is_err() {
-            // This frees the quota early. If it fails too, the lease expires.
-            let _ = self.remove_once(&format!("upload:{}", lease.id)).await;
-        }
-        result
+        Ok(lease)
+    }
+
+    /// Sends a member's request to a path below the namespace.
+    pub async fn put<Answer: DeserializeOwned>(
+        &self,
+        path: &str,
+        request: &impl Serialize,
+    ) -> Result<Answer, Error> {
+        let uri = format!("/muster/v1/namespaces/{}/{path}", self.namespace);
+        let body = json(request);
+        parse(&self.retry(|| self.send(Method::PUT, uri.clone(), body.clone())).await?)
     }
 
     /// Looks up a tree: a working folder or a dataset by its digest, outputs by the name in their list.
@@ -197,7 +206,36 @@ impl Client {
     }
 }
 
-impl Upload<'_> {
+impl Upload {
+    /// Commits a tree of these entries. The packs have the bytes of its files, and are in the store.
+    pub async fn finish(self, entries: Vec<Entry>, packs: Vec<Pack>) -> Result<StoredTree, Error> {
+        let written = manifest::write(&self, entries, packs).await;
+        self.close(written.map(|(root, _)| root)).await
+    }
+
+    /// Frees the upload's quota early. If that fails, the lease expires.
+    pub async fn abort(self) {
+        let _ = self.client.remove_once(&format!("upload:{}", self.id)).await;
+    }
+
+    /// Returns those of the packs that the store lacks.
+    pub(crate) async fn missing(&self, packs: &[Pack]) -> Result<MissingPacks, Error> {
+        self.client.retry(|| self.offer(packs)).await
+    }
+
+    async fn close(self, root: Result<ContentDigest, Error>) -> Result<StoredTree, Error> {
+        let patience =
+            self.client.patience + Duration::from_secs(self.request.bytes / COMMIT_BYTES_PER_SECOND);
+        let result = match root {
+            Ok(root) => self.client.retry_within(patience, || self.commit(root)).await,
+            Err(error) => Err(error),
+        };
+        if result.is_err() {
+            self.abort().await;
+        }
+        result
+    }
+
     async fn open(&self) -> Result<(), Error> {
         let uri = routes::OPEN_UPLOAD.uri(&[&self.client.namespace, &self.id], &());
         self.client.send(Method::PUT, uri, json(&self.request)).await.map(drop)
@@ -260,10 +298,10 @@ impl Upload<'_> {
 }
 
 #[async_trait]
-impl WritePacks for Upload<'_> {
+impl WritePacks for Upload {
     async fn write(&self, packs: &[(Pack, Bytes)]) -> Result<u64, Error> {
         let offered: Vec<Pack> = packs.iter().map(|(pack, _)| *pack).collect();
-        let mut missing = self.client.retry(|| self.offer(&offered)).await?;
+        let mut missing = self.missing(&offered).await?;
         let mut puts = Vec::new();
         let mut sent = 0;
         for (pack, bytes) in packs {
@@ -288,6 +326,14 @@ impl RemoteTree {
         let root =
             self.tree.root.parse().map_err(|_| Error::Malformed("its root is no digest".to_owned()))?;
         Manifest::read(self, root).await
+    }
+
+    /// Returns a URL with which another process reads a pack or an object, or `None` if only the hub has it.
+    pub(crate) async fn signed_url(&self, query: UrlQuery) -> Result<Option<SignedUrl>, Error> {
+        if query.pack.is_some() && !self.tree.in_bucket {
+            return Ok(None);
+        }
+        self.client.retry(|| self.url(query.clone())).await.map(Some)
     }
 
     async fn url(&self, query: UrlQuery) -> Result<SignedUrl, Error> {

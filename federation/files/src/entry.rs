@@ -16,7 +16,7 @@ pub(crate) const ENTRIES_MAX: usize = 2_000_000;
 const FILE_BYTES_MAX: u64 = 5 << 40;
 
 /// A file, folder or link.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Entry {
     /// The path within the tree. It need not be UTF-8.
     pub name: PathBuf,
@@ -29,7 +29,7 @@ pub struct Entry {
 }
 
 /// The type of an entry.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Content {
     Folder,
     /// Its bytes follow those of the file before it in the tree's packs.
@@ -74,6 +74,11 @@ impl Entry {
         }
     }
 
+    /// The time of the last change, in a form that can be compared.
+    pub fn modified(&self) -> (i64, u32) {
+        (self.seconds, self.nanoseconds)
+    }
+
     pub(crate) fn encode(&self) -> Vec<u8> {
         let name = self.name.as_os_str().as_bytes().to_vec();
         let (mode, seconds, nanoseconds) = (self.mode, self.seconds, self.nanoseconds);
@@ -90,23 +95,37 @@ impl Entry {
 
 /// Reads and checks a list of entries.
 pub(crate) fn decode(mut list: &[u8]) -> Result<Vec<Entry>, Error> {
-    let path = |bytes| PathBuf::from(OsString::from_vec(bytes));
     let mut entries = Vec::new();
     while !list.is_empty() && entries.len() <= ENTRIES_MAX {
-        let form =
-            Form::decode_length_delimited(&mut list).map_err(|error| Error::Malformed(error.to_string()))?;
-        let content = match (form.bytes, form.target, form.etag) {
-            (None, None, None) => Content::Folder,
-            (Some(bytes), None, None) => Content::File { bytes },
-            (None, Some(target), None) => Content::Link { target: path(target) },
-            (Some(bytes), None, Some(etag)) => Content::Object { bytes, etag },
-            _ => return Err(Error::Malformed("an entry has two types".to_owned())),
-        };
-        let (seconds, nanoseconds) = (form.seconds, form.nanoseconds.min(999_999_999));
-        entries.push(Entry { name: path(form.name), mode: form.mode & 0o777, seconds, nanoseconds, content });
+        entries.push(decode_next(&mut list)?);
     }
     check(&entries)?;
     Ok(entries)
+}
+
+/// Takes one unchecked entry from the front of a list.
+pub(crate) fn decode_next(list: &mut &[u8]) -> Result<Entry, Error> {
+    let path = |bytes| PathBuf::from(OsString::from_vec(bytes));
+    let form = Form::decode_length_delimited(list).map_err(|error| Error::Malformed(error.to_string()))?;
+    let content = match (form.bytes, form.target, form.etag) {
+        (None, None, None) => Content::Folder,
+        (Some(bytes), None, None) => Content::File { bytes },
+        (None, Some(target), None) => Content::Link { target: path(target) },
+        (Some(bytes), None, Some(etag)) => Content::Object { bytes, etag },
+        _ => return Err(Error::Malformed("an entry has two types".to_owned())),
+    };
+    let nanoseconds = form.nanoseconds.min(999_999_999);
+    Ok(Entry { name: path(form.name), mode: form.mode & 0o777, seconds: form.seconds, nanoseconds, content })
+}
+
+/// Returns the target that a link gets in the tree of `folder`, or `None` if the link leaves that folder.
+pub(crate) fn link_within(folder: &Path, name: &Path, mut target: PathBuf) -> Option<Content> {
+    // An absolute link into the folder must work wherever the tree is unpacked.
+    if let Ok(inner) = target.strip_prefix(folder) {
+        let up: PathBuf = name.components().skip(1).map(|_| "..").collect();
+        target = up.join(inner);
+    }
+    stays_inside(name, &target).then_some(Content::Link { target })
 }
 
 /// Checks that unpacking the entries in order writes only below real folders of the tree.

@@ -6,7 +6,8 @@
 //! ```
 //!
 //! Readers check every pack against its digest, so neither a store nor a connection needs to be trusted.
-//! Checkpoints have an older format of their own, because jobs write them without the hub.
+//! `live` stores folders of running pods, and `pipe` reaches those inside a Kubernetes Pod. `muster checkpoint` has an
+//! older format of its own, because jobs write it without the hub.
 
 mod bucket;
 pub mod checkpoint;
@@ -15,10 +16,12 @@ mod cut;
 mod download;
 mod entry;
 mod error;
+pub mod live;
 mod manifest;
 mod pack;
 mod pack_store;
 mod packs;
+pub mod pipe;
 mod scan;
 #[cfg(test)]
 mod tests;
@@ -26,7 +29,7 @@ mod unpack;
 mod upload;
 
 pub use bucket::{Bucket, BucketSecret};
-pub use client::{Client, Hub, RemoteTree};
+pub use client::{Client, Hub, RemoteTree, Upload};
 pub use download::{download, download_exactly, read_file};
 pub use entry::{Content, Entry};
 pub use error::Error;

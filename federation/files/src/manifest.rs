@@ -182,11 +182,11 @@ fn cut(items: impl Iterator<Item = Vec<u8>>, limit: u64) -> Result<Vec<(Pack, By
     Ok(parts.into_iter().map(|part| (Pack::of(&part), part)).collect())
 }
 
-fn record(pack: &Pack) -> Vec<u8> {
+pub(crate) fn record(pack: &Pack) -> Vec<u8> {
     [&pack.digest.0[..], &pack.bytes.to_be_bytes()[..]].concat()
 }
 
-fn decode_records(mut records: &[u8]) -> Result<Vec<Pack>, Error> {
+pub(crate) fn decode_records(mut records: &[u8]) -> Result<Vec<Pack>, Error> {
     let malformed = || Error::Malformed("the record of a pack is not valid".to_owned());
     let mut packs = Vec::with_capacity(records.len() / RECORD_BYTES);
     while !records.is_empty() {

@@ -4,6 +4,7 @@ mod buckets;
 mod client;
 mod git;
 mod links;
+mod live;
 mod server;
 
 use std::ffi::OsStr;

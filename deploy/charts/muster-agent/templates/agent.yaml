@@ -32,7 +32,12 @@
 {{- with .Values.resources }}{{ $_ := set $container "resources" . }}{{ end }}
 {{- with .Values.nodeSelector }}{{ $_ := set $pod "nodeSelector" . }}{{ end }}
 {{- with .Values.tolerations }}{{ $_ := set $pod "tolerations" . }}{{ end }}
-{{- $_ := set $claim.spec.resources.requests "storage" .Values.storage }}
+{{- $size := "20Gi" }}
+{{- /* Kubernetes refuses a change of the claims' template. */}}
+{{- with lookup "apps/v1" "StatefulSet" "muster-system" $agent.metadata.name }}
+{{- $size = (index .spec.volumeClaimTemplates 0).spec.resources.requests.storage }}
+{{- end }}
+{{- $_ := set $claim.spec.resources.requests "storage" (.Values.storage | default $size) }}
 {{- with .Values.storageClass }}{{ $_ := set $claim.spec "storageClassName" . }}{{ end }}
 {{- with .Values.cacheVolume }}
 {{- $_ := set $pod "volumes" (append $pod.volumes (set (deepCopy .) "name" "cache")) }}

@@ -32,7 +32,12 @@ metadata:
 {{- with $values.resources }}{{ $_ := set $container "resources" . }}{{ end }}
 {{- with $values.nodeSelector }}{{ $_ := set $pod "nodeSelector" . }}{{ end }}
 {{- with $values.tolerations }}{{ $_ := set $pod "tolerations" . }}{{ end }}
-{{- $_ := set $claim.spec.resources.requests "storage" $values.storage }}
+{{- $size := ternary "128Gi" "10Gi" (empty ($values.store).bucket) }}
+{{- /* Kubernetes refuses a change of the claims' template. */}}
+{{- with lookup "apps/v1" "StatefulSet" "muster-system" $object.metadata.name }}
+{{- $size = (index .spec.volumeClaimTemplates 0).spec.resources.requests.storage }}
+{{- end }}
+{{- $_ := set $claim.spec.resources.requests "storage" ($values.storage | default $size) }}
 {{- with $values.storageClass }}{{ $_ := set $claim.spec "storageClassName" . }}{{ end }}
 {{- with $account }}{{ $_ := set $pod "serviceAccountName" . }}{{ end }}
 {{- with $values.imagePullSecrets }}{{ $_ := set $pod "imagePullSecrets" . }}{{ end }}

@@ -25,7 +25,7 @@ const OTHER_SIZE: &str = "the bucket sent another size than it was asked for; \
 
 /// The connections to buckets. Most hubs have none, so the system's certificates are loaded only on demand.
 #[derive(Default)]
-pub(super) struct Bucket(OnceCell<reqwest::Client>);
+pub(crate) struct Bucket(OnceCell<reqwest::Client>);
 
 impl Bucket {
     pub async fn put(&self, url: &SignedUrl, bytes: Bytes) -> Result<(), Error> {
@@ -77,10 +77,12 @@ impl Bucket {
     }
 
     async fn request(&self, method: Method, url: &SignedUrl) -> Result<RequestBuilder, Error> {
-        let build = || async {
+        let builder = || {
             let builder = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none());
-            builder.connect_timeout(CONNECT_TIMEOUT).timeout(REQUEST_TIMEOUT).build()
+            builder.connect_timeout(CONNECT_TIMEOUT).timeout(REQUEST_TIMEOUT)
         };
+        // An image without root certificates can still reach a bucket that speaks plain HTTP.
+        let build = || async { builder().build().or_else(|_| builder().tls_certs_only([]).build()) };
         let client = self.0.get_or_try_init(build).await.map_err(failure)?;
         let mut request = client.request(method, url.url.as_str());
         for (name, value) in &url.headers {

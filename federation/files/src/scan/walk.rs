@@ -10,7 +10,7 @@ use muster_model::mutant;
 
 use super::ignores::{Ignores, Verdict};
 use super::{Environment, Found, Rules, Scan};
-use crate::entry::{Content, Entry, stays_inside};
+use crate::entry::{Content, Entry, link_within};
 use crate::error::{Error, shown};
 
 /// A scan in progress. It keeps its own stack, because a pod can leave folders of any depth.
@@ -115,13 +115,7 @@ impl Walk<'_> {
         if !seen.is_symlink() {
             return Ok(seen.is_file().then_some(Content::File { bytes: seen.len() }));
         }
-        let mut target = fs::read_link(path)?;
-        // An absolute link into the folder must work wherever the tree is unpacked.
-        if let Ok(inner) = target.strip_prefix(&self.scan.folder) {
-            let up: PathBuf = name.components().skip(1).map(|_| "..").collect();
-            target = up.join(inner);
-        }
-        Ok(stays_inside(name, &target).then_some(Content::Link { target }))
+        Ok(link_within(&self.scan.folder, name, fs::read_link(path)?))
     }
 
     fn finish(self) -> Scan {

@@ -1,0 +1,43 @@
+//! A folder that a program may change at any time, and its entries at one moment.
+
+use async_trait::async_trait;
+
+use crate::client::Upload;
+use crate::entry::Entry;
+use crate::error::Error;
+use crate::pack::Pack;
+
+/// The entries of a folder.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Listing {
+    /// Sorted by name.
+    pub entries: Vec<Listed>,
+    /// Sockets, devices and links that leave the folder, as names that are safe to print.
+    pub left_out: Vec<String>,
+    /// The clock that stamps the files, in milliseconds since 1970.
+    pub now_ms: i64,
+}
+
+/// An entry, and the version of its file.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Listed {
+    pub entry: Entry,
+    /// Changes with each write. Set it to `None` to send the listed part of a file that grows, such as a log.
+    pub version: Option<u64>,
+}
+
+/// Files of one folder whose bytes are packed together.
+pub type Run = Vec<Listed>;
+
+/// The packs of a run, or `None` if one of its files has changed since it was listed.
+pub type Sent = Option<Vec<Pack>>;
+
+/// A folder on this machine or inside a Pod.
+#[async_trait]
+pub trait Folder: Send + Sync {
+    /// Lists the folder. A missing one is empty.
+    async fn list(&self) -> Result<Listing, Error>;
+
+    /// Stores the packs of each run.
+    async fn send(&self, runs: Vec<Run>, upload: &Upload) -> Result<Vec<Sent>, Error>;
+}

@@ -1,0 +1,71 @@
+//! Folders that change while they are read.
+
+use super::*;
+use crate::live::{Draft, Folder, LocalFolder, Run, runs};
+
+fn live(folder: &TempDir) -> LocalFolder {
+    LocalFolder { base: folder.path().to_owned(), path: "out".into(), seen_as: "/pod/out".into() }
+}
+
+/// Lists the folder, with each file as a run of its own.
+fn single_runs(folder: &LocalFolder) -> Vec<Run> {
+    let entries = run(folder.list()).unwrap().entries;
+    runs(entries.into_iter().enumerate()).into_iter().map(|(_, run)| run).collect()
+}
+
+#[test]
+fn a_changed_or_deleted_file_is_not_sent_but_a_grown_log_is() {
+    let base = folder(&[("out/a", "kept"), ("out/b", "old"), ("out/c", "gone"), ("out/log", "one")]);
+    let mut listed = single_runs(&live(&base));
+    listed[3][0].version = None;
+    fs::write(base.path().join("out/b"), "newer").unwrap();
+    fs::remove_file(base.path().join("out/c")).unwrap();
+    fs::write(base.path().join("out/log"), "one two").unwrap();
+    let sent = run(live(&base).send_to(listed, &store())).unwrap();
+    assert_eq!(sent, [Some(vec![Pack::of(b"kept")]), None, None, Some(vec![Pack::of(b"one")])]);
+}
+
+#[test]
+fn a_folder_that_becomes_a_link_is_not_followed() {
+    let base = folder(&[("out/step/log", "public"), ("private/log", "secret")]);
+    let mut listed = single_runs(&live(&base));
+    listed[0][0].version = None;
+    fs::remove_dir_all(base.path().join("out/step")).unwrap();
+    symlink("../private", base.path().join("out/step")).unwrap();
+    assert_eq!(run(live(&base).send_to(listed, &store())).unwrap(), [None]);
+    assert_eq!(run(live(&base).list()).unwrap().left_out, ["step"]);
+}
+
+#[test]
+fn a_listing_becomes_a_tree_that_takes_one_more_file() {
+    let base = folder(&[("out/a/1", "x"), ("out/a/2", "y"), ("out/a.b", "z"), ("out/z/3", "w")]);
+    let large = noise(1, crate::PACK_BYTES_MAX + 5);
+    fs::write(base.path().join("out/a/large"), &large).unwrap();
+    symlink("/pod/out/a", base.path().join("out/latest")).unwrap();
+    let store = store();
+    let listed = run(live(&base).list()).unwrap().entries;
+    let entries: Vec<Entry> = listed.iter().map(|it| it.entry.clone()).collect();
+    let grouped = runs(listed.into_iter().map(|it| ((), it))).into_iter().map(|(_, run)| run).collect();
+    let packs: Vec<Pack> =
+        run(live(&base).send_to(grouped, &store)).unwrap().into_iter().flatten().flatten().collect();
+    let mut draft = Draft::decode(&Draft { entries: entries.clone(), packs }.encode()).unwrap();
+    let named = |name: &str| Entry { name: name.into(), ..entries[1].clone() };
+    assert!(draft.insert(named("a/1a"), vec![Pack::of(b"z")]).is_err());
+    draft.insert(named("m"), vec![Pack::of(b"z")]).unwrap();
+    let (root, _) = run(manifest::write(&store, draft.entries, draft.packs)).unwrap();
+    let copy = tempdir().unwrap();
+    fetch(&store, root, copy.path()).unwrap();
+    assert_eq!(
+        ["a/2", "m", "z/3"].map(|name| fs::read_to_string(copy.path().join(name)).unwrap()),
+        ["y", "z", "w"]
+    );
+    assert!(fs::read(copy.path().join("latest/large")).unwrap() == large);
+}
+
+#[test]
+fn mutants_are_caught() {
+    muster_model::mutants::assert_each_is_caught(&[(
+        "live_folders_follow_links",
+        a_folder_that_becomes_a_link_is_not_followed,
+    )]);
+}
