@@ -8,6 +8,7 @@
 
 mod files;
 mod found;
+mod from_hub;
 mod measure;
 mod node_faults;
 mod serving;
@@ -19,7 +20,7 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use futures::future::BoxFuture;
-use muster_member_machine::{Absent, Action, Clock, Input, Machine, Observation, Phase, PodId};
+use muster_member_machine::{Absent, Action, Clock, Input, Machine, Observation, PodId};
 use muster_model::{CapacityChange, DataReport, HeldCopy, MemberName, Notice, ToHub, Uid};
 use muster_proto::federation::{MemberMessage, PodRef, PodUpdates};
 use tokio::sync::{Notify, watch};
@@ -29,26 +30,24 @@ use self::files::Files;
 use self::found::{found, placed};
 use self::measure::Measuring;
 use self::node_faults::NodeFaults;
-use crate::answers::{Answers, Purpose};
+use crate::answers::Answers;
 use crate::backend::kubernetes::LeaderElection;
 use crate::backend::{Backend, ObservedPod, Opened, Opening, PodState, open_backend};
 use crate::cluster_watch::watch_cluster;
 use crate::config::{AgentConfig, BadFlag, OnShutdown, UnusableFolder};
 use crate::data::{DataFolder, Datasets};
-use crate::events::{Event, Events, Heard, Inbox, News};
-use crate::evictions::evict;
+use crate::events::{Events, Heard, Inbox, News};
 use crate::execs::Execs;
 use crate::faults::{self, ControlLink};
 use crate::gpu_use::Source;
 use crate::gpu_watch::GpuWatch;
-use crate::hub_calls::{EvictCall, NodesCall, Outbox};
+use crate::hub_calls::Outbox;
 use crate::identity::identity;
 use crate::inventory::default_spec;
 use crate::join::{Renewal, declare};
 use crate::journal::Journal;
 use crate::metrics::Metrics;
 use crate::mirror::PodDetail;
-use crate::nodes::{own_nodes, send_nodes};
 use crate::pods::{Pods, backend_id, machine_id, watch as watch_pods};
 use crate::session::{GiveUp, Sessions};
 use crate::shim::clock::{Clock as _, SystemClock};
@@ -106,6 +105,8 @@ async fn work(config: AgentConfig, metrics: Metrics, shutdown: CancellationToken
     let AgentConfig { name, shim, access, extras, uid_range, .. } = &config;
     let opening = Opening { member: name, state: folder.path(), shim, access, extras, uid_range: *uid_range };
     let opened = open_backend(&spec, &opening).await?;
+    let (events, inbox) = Events::new();
+    let store = files::connect(&*opened.backend(), &events);
     let spec = placed(spec, &opened, &folder, &config).await?;
     let identity = identity(&folder, config.join.as_ref(), &member, &spec).await?;
     let credentials = Credentials::new(&folder.key_pem()?, &identity)?;
@@ -125,10 +126,9 @@ async fn work(config: AgentConfig, metrics: Metrics, shutdown: CancellationToken
     let (mut journal, records) = Journal::open(folder.path()).with_context(unusable)?;
     journal.syncs = spec.backend != muster_model::Backend::Simulated;
     journal.effects = faults.effects.clone();
-    let (events, inbox) = Events::new();
     let (give_up, given_up) = watch::channel(GiveUp::default());
     let (look, renew) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
-    let files = Files::new(&config, data_folder, backend.clone(), &events);
+    let files = Files::new(&config, data_folder, backend.clone(), store, &events);
     let trees = files.trees.clone();
     let (dataset_task, datasets) = Datasets::new(trees.clone(), member.clone(), events.clone());
     let pods = Pods::new(backend.clone(), trees, member.clone(), gpus.names(), events.clone(), look.clone());
@@ -256,6 +256,7 @@ impl Agent {
     /// Adopts the pods that earlier agents started.
     async fn adopt(&mut self) -> anyhow::Result<()> {
         let observed = self.backend.observe().await.context("pods of earlier agents")?;
+        self.files.checkpoints.adopt(self.machine.live_pods());
         let mut pods = self.known(&observed);
         // An unread folder proves nothing. Only a missing one proves that the pod never started.
         for view in self.machine.pods().filter(|view| view.pod.is_live()) {
@@ -315,69 +316,13 @@ impl Agent {
             || waited > longest + SHUTDOWN_REPORT
     }
 
-    fn hear(&mut self, event: Event) -> anyhow::Result<()> {
-        match event {
-            Event::Opened(outbox) => {
-                let session = outbox.session;
-                self.files.set_leader(Some(outbox.replica.clone()));
-                self.outbox = Some(outbox);
-                self.step(Input::SessionOpened { session })?;
-                self.send_data();
-                self.show_all();
-                self.measuring.metrics.session_opened();
-                self.send_use();
-            }
-            Event::Input(input) => {
-                if let Input::SessionLost { session } = &input {
-                    self.outbox = self.outbox.take().filter(|outbox| outbox.session != *session);
-                    self.files.set_leader(None);
-                    self.answers.session_lost(*session);
-                    self.execs.session_lost(*session);
-                }
-                self.step(input)?;
-            }
-            Event::Documents(attempts) => {
-                self.pods.forget_documents(|epoch| {
-                    self.machine.phase(epoch).is_none_or(|phase| !matches!(phase, Phase::Ended(_)))
-                });
-                self.pods.take_documents(attempts);
-            }
-            Event::Log(call) => {
-                let pod = self.pod_named(&call.request.namespace, &call.request.pod);
-                self.answers.log(*call, pod, self.backend.clone());
-            }
-            Event::Nodes(call) => {
-                let own = own_nodes(self.machine.capacity(), &self.gpu_faults);
-                let (NodesCall { request, outbox }, backend) = (*call, self.backend.clone());
-                self.answers.begin(Purpose::Nodes, outbox, request.request, |reply| {
-                    send_nodes(request, reply, backend, own)
-                });
-            }
-            Event::Evict(call) => {
-                let (EvictCall { request, outbox }, backend) = (*call, self.backend.clone());
-                let pod = self.pod_named(&request.namespace, &request.pod);
-                self.answers
-                    .begin(Purpose::Eviction, outbox, request.request, |_reply| evict(request, pod, backend));
-            }
-            Event::Gateways(gateways) => self.tunnels.learn(gateways),
-            Event::More { session, request, chunks } => self.answers.more(session, request, chunks),
-            Event::Cancel { session, request } => {
-                self.answers.cancel(session, request);
-                self.execs.cancel(session, request);
-            }
-            Event::Exec(call) => {
-                let pod = self.pod_named(&call.request.namespace, &call.request.pod);
-                self.execs.begin(*call, pod, self.backend.clone());
-            }
-        }
-        Ok(())
-    }
-
     /// Handles a local change.
     fn take(&mut self, news: News) -> anyhow::Result<()> {
         match news {
             News::PodChanged { pod, seen } => self.pod_changed(pod, seen)?,
             News::OutputsDone { pod, is_stored, warning } => self.outputs_done(pod, is_stored, warning)?,
+            News::ProgramExited { pod, code, reply } => self.program_exited(pod, code, reply),
+            News::Note(note) => self.send_note(note),
             News::PodDetail { pod, detail } => self.take_detail(pod, detail)?,
             News::StartWarnings { pod, warnings } => self.warn_of_start(pod, &warnings),
             News::StartWaits { pod, reason, message } => self.start_waits(pod, reason, message)?,
@@ -439,7 +384,7 @@ impl Agent {
                 self.send(session, MemberMessage::ToHub(self.measuring.with_totals(message)));
             }
             Action::Reconnect { session } => self.reconnect(GiveUp { session, same: false }),
-            Action::StartPod(start) => self.pods.start(&start),
+            Action::StartPod(start) => self.start_pod(&start),
             Action::StopPod { pod, grace, reason } => self.stop_pod(pod, grace, reason),
             Action::AskToAccept { epoch } => self.pods.ask_to_accept(epoch),
             Action::AskToMove { epoch } => self.pods.ask_to_move(epoch),
@@ -447,6 +392,7 @@ impl Agent {
             Action::RemovePod { pod } => {
                 self.details.remove(&pod);
                 self.files.outputs.delete(pod);
+                self.files.forget(pod);
                 self.pods.remove(pod);
             }
             Action::ShowPod { pod } => self.show(pod),

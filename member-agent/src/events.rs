@@ -63,6 +63,14 @@ pub(crate) enum News {
         reason: &'static str,
         message: String,
     },
+    /// A Pod's program has exited, and its helper keeps the files until the reply says whether the outputs are stored.
+    ProgramExited {
+        pod: PodId,
+        code: Option<i32>,
+        reply: tokio::sync::mpsc::Sender<bool>,
+    },
+    /// An Event for a job.
+    Note(muster_member_machine::Note),
     /// The backend can start pods for this attempt.
     MayAccept {
         epoch: Epoch,
@@ -108,6 +116,8 @@ enum Subject {
     Warnings(PodId),
     Waits(PodId),
     Outputs(PodId),
+    Exit(PodId),
+    Note(Epoch, &'static str),
     Accept(Epoch),
     Move(Epoch),
     Gpus,
@@ -226,6 +236,8 @@ impl News {
             News::Notice(_) => Subject::Notice,
             News::Data(_) => Subject::Data,
             News::OutputsDone { pod, .. } => Subject::Outputs(*pod),
+            News::ProgramExited { pod, .. } => Subject::Exit(*pod),
+            News::Note(note) => Subject::Note(note.epoch, note.reason),
             News::Renewed => Subject::Certificate,
         }
     }

@@ -13,6 +13,7 @@ mod agent;
 mod answers;
 pub mod backend;
 mod backoff;
+mod checkpoint_dir;
 mod checkpoints;
 mod child_pod;
 mod clock_off;

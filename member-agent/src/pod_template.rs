@@ -34,6 +34,10 @@ pub(crate) fn of(start: &PodStart, child: Option<&ChildPod<'_>>) -> Result<Value
         let folder = checkpoints::folder(&start.attempt.job, &start.attempt.spec, start.index);
         checkpoints::add_variables(&mut template, checkpoint, folder.as_ref());
     }
+    // A container that restarts in place would find a half-written save. A new pod gets a restore.
+    if start.attempt.spec.checkpoint_dir().is_some() && template["spec"]["restartPolicy"] == "OnFailure" {
+        template["spec"]["restartPolicy"] = "Never".into();
+    }
     Ok(template)
 }
 

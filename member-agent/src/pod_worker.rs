@@ -26,7 +26,9 @@ pub(crate) enum Call {
     Documents(Documents),
     /// A dataset or the working folder arrived.
     Data,
-    /// The working folder will not arrive, for this reason.
+    /// The content of the checkpoint folder is known.
+    Restore(backend::Restore),
+    /// The working folder or the checkpoint will not arrive, for this reason.
     Fail(String),
     Remove,
 }
@@ -78,7 +80,7 @@ impl PodWorker {
                 },
                 Call::Renew(grant) => self.backend.renew(self.id.clone(), grant).await,
                 Call::Documents(documents) => self.backend.documents(self.id.clone(), documents).await,
-                Call::Data | Call::Fail(_) => Ok(()),
+                Call::Data | Call::Restore(_) | Call::Fail(_) => Ok(()),
                 Call::Remove => self.backend.remove(self.id.clone()).await,
             };
             // The machine retries, and the watch reports the outcome.
@@ -134,6 +136,12 @@ impl PodWorker {
                 self.start(spec).await;
             }
             Call::Data => self.start(spec).await,
+            Call::Restore(restore) => {
+                if let Some(checkpoint) = spec.files.as_mut().and_then(|files| files.checkpoint.as_mut()) {
+                    checkpoint.restore = Some(restore);
+                }
+                self.start(spec).await;
+            }
             Call::Fail(message) => tell(&self.events, self.pod, ended(EndReason::StartError, &message)),
             Call::Renew(grant) => {
                 spec.fence = spec.fence.map(|_| grant);
@@ -163,11 +171,13 @@ impl PodWorker {
 
 /// Names the files that a pod still waits for.
 fn missing_files(spec: &PodSpec) -> Option<String> {
-    if let Some(missing) = spec.data.iter().find(|data| !data.is_here()) {
+    if let Some(missing) = spec.data.iter().find(|data| data.direct.is_none() && !data.is_here()) {
         return Some(format!("dataset {} {} is not here yet", missing.name, missing.version));
     }
-    let workdir = spec.files.as_ref()?.workdir.as_ref()?;
-    (!workdir.is_dir()).then(|| "the working folder is not here yet".to_owned())
+    if spec.files.as_ref()?.workdir.as_ref().is_some_and(|workdir| !workdir.is_dir()) {
+        return Some("the working folder is not here yet".to_owned());
+    }
+    spec.checkpoint()?.restore.is_none().then(|| "the checkpoint is not here yet".to_owned())
 }
 
 /// Returns the end of a pod in which nothing ran.
@@ -277,7 +287,7 @@ mod tests {
         let pod = PodId { epoch: Epoch(1), serial: 0 };
         let mut worker = PodWorker::new(backend, pod, id.clone(), events, Arc::default());
         let workdir = Some(state.path().join("absent"));
-        let files = Some(backend::PodFiles { workdir, setup: Vec::new(), outputs: None });
+        let files = Some(backend::PodFiles { workdir, setup: Vec::new(), outputs: None, checkpoint: None });
         worker.start(Box::new(PodSpec { files, ..spec(&id) })).await;
         assert!(matches!(inbox.next().await, Heard::Here(News::StartWaits { reason: DATA_MISSING, .. })));
         worker.call_waiting(Call::Fail("the cache is full".to_owned())).await;

@@ -42,6 +42,9 @@ const UNKNOWN_LOOKS: u32 = 3;
 /// The scheduler's reason for a pod that fits on no Node.
 const UNSCHEDULABLE: &str = "Unschedulable";
 
+/// The search for a pod's checkpoint.
+pub(crate) type Restoring = futures::future::BoxFuture<'static, Result<backend::Restore, String>>;
+
 /// Executes the machine's pod actions.
 pub(crate) struct Pods {
     pub(crate) replicas: Replicas,
@@ -51,7 +54,7 @@ pub(crate) struct Pods {
     gpus: GpuNames,
     ids: BTreeMap<PodId, backend::PodId>,
     queues: BTreeMap<PodId, mpsc::UnboundedSender<Call>>,
-    /// The downloads of the working folders that pods wait for.
+    /// The downloads of the working folders and checkpoints that pods wait for.
     fetches: BTreeMap<PodId, AbortOnDropHandle<()>>,
     /// Referenced documents by attempt. Kept in memory only, because they include Secrets.
     documents: BTreeMap<Epoch, Documents>,
@@ -90,7 +93,7 @@ impl Pods {
         self.ids.get(&pod).cloned()
     }
 
-    pub(crate) fn start(&mut self, start: &PodStart) {
+    pub(crate) fn start(&mut self, start: &PodStart, restore: Option<Restoring>) {
         let id = backend_id(start.attempt.uid, start.id, start.index);
         self.ids.insert(start.id, id.clone());
         let documents = self.documents.get(&start.id.epoch).cloned().unwrap_or_default();
@@ -98,7 +101,7 @@ impl Pods {
         match spec(start, id, documents, &self.gpus, node, self.trees.cache.root()) {
             Ok(spec) => {
                 self.call(start.id, Call::Start(Box::new(spec)));
-                self.fetch_workdir(start);
+                self.fetch_files(start, restore);
             }
             Err(message) => {
                 let refused = Observation::Refused { reason: "InvalidTemplate".into(), message };
@@ -107,20 +110,25 @@ impl Pods {
         }
     }
 
-    /// Fetches the pod's working folder, and tells its worker. The worker stays free for stops and renewals.
-    fn fetch_workdir(&mut self, start: &PodStart) {
-        let Some(digest) = start.attempt.spec.rules.files.as_ref().and_then(|files| files.workdir) else {
+    /// Fetches the pod's working folder and checkpoint, and tells its worker, which stays free for stops and renewals.
+    fn fetch_files(&mut self, start: &PodStart, restore: Option<Restoring>) {
+        let workdir = start.attempt.spec.rules.files.as_ref().and_then(|files| files.workdir);
+        if workdir.is_none() && restore.is_none() {
             return;
-        };
+        }
         let Some(queue) = self.queues.get(&start.id).cloned() else { return };
         let trees = self.trees.clone();
         let namespace = start.attempt.job.namespace.clone();
         let task = tokio::spawn(async move {
-            let call = match trees.fetch_workdir(&namespace, digest).await {
-                Ok(()) => Call::Data,
-                Err(reason) => Call::Fail(format!("cannot fetch the working folder: {reason}")),
-            };
-            let _ = queue.send(call);
+            if let Some(digest) = workdir {
+                let _ = queue.send(match trees.fetch_workdir(&namespace, digest).await {
+                    Ok(()) => Call::Data,
+                    Err(reason) => Call::Fail(format!("cannot fetch the working folder: {reason}")),
+                });
+            }
+            if let Some(restore) = restore {
+                let _ = queue.send(restore.await.map_or_else(Call::Fail, Call::Restore));
+            }
         });
         self.fetches.insert(start.id, AbortOnDropHandle::new(task));
     }
@@ -398,7 +406,11 @@ fn spec(
     let data = start.attempt.data.iter().map(|data| {
         let model =
             start.attempt.spec.rules.models.iter().find(|used| used.dataset() == data.dataset).cloned();
-        Some(backend::PodData { model, ..folder.pod_data(namespace, data)? })
+        Some(backend::PodData {
+            model,
+            direct: start.attempt.direct(data),
+            ..folder.pod_data(namespace, data)?
+        })
     });
     let data =
         data.collect::<Option<_>>().ok_or("spec.datasets: a version is not safe as a folder's name")?;
@@ -408,6 +420,7 @@ fn spec(
         workdir: files.workdir.map(|digest| folder.workdir(namespace, digest)),
         setup: files.setup_prefix(),
         outputs: files.outputs,
+        checkpoint: files.checkpoint.as_ref().map(|dir| backend::PodCheckpoint::new(&template, &dir.path)),
     });
     Ok(PodSpec { id, identity, node, template, gang, documents, fence, data, service, given_labels, files })
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use http::{Method, StatusCode};
+use muster_api::checkpoints::CheckpointReport;
 use muster_api::files::{StoredTree, UnstoredReport};
 use muster_api::{routes, to_json};
 use muster_files::{Client, Error, Hub, RemoteTree};
@@ -49,7 +50,12 @@ impl Store {
     }
 
     pub(crate) fn client(&self, namespace: &str) -> Client {
-        Client::new(self.0.clone(), namespace, PATIENCE)
+        self.client_within(namespace, PATIENCE)
+    }
+
+    /// Returns a client whose requests may keep failing for this long.
+    pub(crate) fn client_within(&self, namespace: &str, patience: Duration) -> Client {
+        Client::new(self.0.clone(), namespace, patience)
     }
 
     /// Sends the count of a job's unstored outputs once.
@@ -90,9 +96,10 @@ impl StoreRoute {
 
 impl Leader {
     async fn send(&self, request: FilesRequest) -> Result<(StatusCode, Bytes), Error> {
-        // A count goes to the hub's log, which an outage of its store leaves alone.
-        let is_count = request.uri.ends_with(UnstoredReport::PATH);
-        if !is_count && self.replica.effects.refuses(FaultKind::StoreOutage) {
+        // Reports go to the hub's log, which an outage of its store leaves alone.
+        let is_report =
+            [UnstoredReport::PATH, CheckpointReport::PATH].iter().any(|path| request.uri.ends_with(path));
+        if !is_report && self.replica.effects.refuses(FaultKind::StoreOutage) {
             return Err(unavailable("a fault is injected; see `muster chaos list`"));
         }
         let dialled = self.client.get_or_try_init(|| Box::pin(self.replica.dial_files())).await;

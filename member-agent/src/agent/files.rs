@@ -1,27 +1,68 @@
-//! The agent's part in a job's files: it keeps needed copies in the cache, and lets a pod's end wait for its outputs.
+//! The agent's part in a job's files: it keeps needed copies in the cache, and lets a pod's end wait for its last
+//! checkpoint and its outputs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use muster_member_machine::{Input, Note, Observation, Phase, PodEnd, PodId, PodStop};
+use futures::FutureExt;
+use futures::future::{BoxFuture, OptionFuture};
+use muster_files::RemoteTree;
+use muster_member_machine::{Input, Note, Observation, Phase, PodEnd, PodId, PodStart, PodStop};
 use muster_model::{DurationMs, EventSeverity};
+use tokio::sync::mpsc;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::Agent;
-use crate::backend::{Backend, ContainerStatus, ObservedPod};
+use crate::backend::{self, Backend, ContainerState, ContainerStatus, FileAgent, ObservedPod};
+use crate::checkpoint_dir::Checkpoints;
 use crate::config::AgentConfig;
 use crate::data::{Cache, DataFolder, DataId, Item, Trees, User};
 use crate::dial::Replica;
 use crate::events::{Events, News};
 use crate::outputs::Outputs;
-use crate::pods::observation;
+use crate::pods::{machine_id, observation};
 use crate::store::{Store, StoreRoute};
 
 /// The parts of the agent that move files.
 pub(super) struct Files {
     pub(super) trees: Trees,
     pub(super) outputs: Outputs,
+    pub(super) checkpoints: Checkpoints,
+    /// The work on the folders of Pods whose programs have exited.
+    exits: BTreeMap<PodId, AbortOnDropHandle<()>>,
     route: StoreRoute,
     events: Events,
+}
+
+/// The backend's way to the store and to the agent's loop.
+struct BackendLink {
+    store: Store,
+    events: Events,
+}
+
+/// Creates the way to the store, and gives it to the backend before that meets the pods of an earlier agent.
+pub(super) fn connect(backend: &dyn Backend, events: &Events) -> (Store, StoreRoute) {
+    let (store, route) = Store::new();
+    backend.connect_files(Arc::new(BackendLink { store: store.clone(), events: events.clone() }));
+    (store, route)
+}
+
+impl FileAgent for BackendLink {
+    fn tree(
+        &self,
+        namespace: String,
+        name: String,
+    ) -> BoxFuture<'_, Result<RemoteTree, muster_files::Error>> {
+        async move { self.store.client(&namespace).tree(&name).await }.boxed()
+    }
+
+    fn program_exited(&self, pod: String, code: Option<i32>) -> BoxFuture<'_, bool> {
+        let (reply, mut answer) = mpsc::channel(1);
+        if let Some(pod) = backend::PodId::parse(&pod).as_ref().and_then(machine_id) {
+            self.events.tell(News::ProgramExited { pod, code, reply });
+        }
+        async move { answer.recv().await.unwrap_or(false) }.boxed()
+    }
 }
 
 impl Files {
@@ -29,13 +70,38 @@ impl Files {
         config: &AgentConfig,
         data: DataFolder,
         backend: Arc<dyn Backend>,
+        connection: (Store, StoreRoute),
         events: &Events,
     ) -> Files {
-        let (store, route) = Store::new();
+        let (store, route) = connection;
         let cache = Cache::open(data, config.entry.as_ref().and_then(|entry| entry.cache_bytes));
         let state = std::path::absolute(&config.state).unwrap_or_else(|_| config.state.clone());
+        let checkpoints = Checkpoints::new(&state, backend.clone(), store.clone(), events.clone());
         let outputs = Outputs::new(&state, backend, store.clone(), events.clone());
-        Files { trees: Trees::new(cache, store), outputs, route, events: events.clone() }
+        Files {
+            trees: Trees::new(cache, store),
+            outputs,
+            checkpoints,
+            exits: BTreeMap::new(),
+            route,
+            events: events.clone(),
+        }
+    }
+
+    /// Stops reading the folders of a pod.
+    pub(super) fn forget(&mut self, pod: PodId) {
+        self.exits.remove(&pod);
+        self.checkpoints.forget(pod);
+    }
+
+    /// Notes the exit of a pod's first container, after which its folder must not count as settled.
+    pub(super) fn watch_program(&self, pod: PodId, containers: &[ContainerStatus]) {
+        let mut main = containers.iter().filter(|container| !container.init);
+        let Some(ContainerState::Ended(end)) = main.next().map(|program| &program.state) else { return };
+        // Otherwise the pod's own end follows at once, and says more.
+        if main.any(|other| matches!(other.state, ContainerState::Running { .. })) {
+            self.checkpoints.program_exited(pod, end.code);
+        }
     }
 
     /// Sends further requests to the replica of a new session, or notes that there is none.
@@ -61,9 +127,30 @@ impl Agent {
         self.files.trees.cache.need(User::Attempts, items);
     }
 
+    pub(super) fn start_pod(&mut self, start: &PodStart) {
+        let restore = self.machine.pod(start.id).and_then(|view| self.files.checkpoints.start(&view));
+        self.pods.start(start, restore);
+    }
+
+    /// Stores a Pod's last checkpoint and its large outputs, while its helper still runs.
+    pub(super) fn program_exited(&mut self, pod: PodId, code: Option<i32>, reply: mpsc::Sender<bool>) {
+        let Some(view) = self.machine.pod(pod).filter(|view| view.pod.is_live()) else { return };
+        self.files.checkpoints.program_exited(pod, code);
+        let checkpoint = OptionFuture::from(self.files.checkpoints.folder_is_released(pod));
+        let outputs = OptionFuture::from(self.files.outputs.store_in_place(&view));
+        let task = tokio::spawn(async move {
+            checkpoint.await;
+            let _backend_gave_up = reply.send(outputs.await.unwrap_or(false)).await;
+        });
+        self.files.exits.insert(pod, AbortOnDropHandle::new(task));
+    }
+
     /// Returns what the machine may know about a pod of an earlier agent.
     pub(super) fn adopted(&mut self, pod: PodId, found: &ObservedPod) -> Observation {
-        match observation(&found.state, found.is_ready()) {
+        let seen = observation(&found.state, found.is_ready());
+        self.files.watch_program(pod, &found.containers);
+        self.files.checkpoints.observe(pod, &seen);
+        match seen {
             Observation::Ended(end) if self.hold_end(pod, &end, &found.containers) => {
                 Observation::Unready { since: end.started.unwrap_or(end.finished) }
             }
@@ -76,14 +163,20 @@ impl Agent {
         if self.files.outputs.holds(pod) {
             return Ok(());
         }
+        self.files.checkpoints.observe(pod, &seen);
         let Observation::Ended(end) = seen else { return self.step(Input::PodChanged { pod, seen }) };
         let end = self.node_faults.name_cause(pod, end);
+        self.files.exits.remove(&pod);
         let containers = self.details.get(&pod).map(|detail| detail.containers.clone()).unwrap_or_default();
         if self.hold_end(pod, &end, &containers) { Ok(()) } else { self.end_pod(pod, end) }
     }
 
     /// Stops a pod. A fence also ends the wait for its outputs.
     pub(super) fn stop_pod(&mut self, pod: PodId, grace: DurationMs, reason: PodStop) {
+        if reason == PodStop::Fenced {
+            self.files.exits.remove(&pod);
+        }
+        self.files.checkpoints.stop(pod, if reason == PodStop::Fenced { DurationMs(0) } else { grace });
         if reason == PodStop::Fenced && self.files.outputs.holds(pod) {
             self.files.outputs.fence(pod);
             self.files.events.tell(News::OutputsDone { pod, is_stored: false, warning: None });
@@ -124,11 +217,13 @@ impl Agent {
         let Some(view) = self.machine.pod(pod) else { return false };
         let phase = self.machine.phase(pod.epoch);
         let is_fenced = matches!(phase, Some(Phase::Ending(ending)) if ending.stop == PodStop::Fenced);
-        view.pod.is_live() && !is_fenced && self.files.outputs.hold(&view, end, containers)
+        let checkpoint = self.files.checkpoints.end_is_released(pod);
+        view.pod.is_live() && !is_fenced && self.files.outputs.hold(&view, end, containers, checkpoint)
     }
 
     /// Records a pod's end and releases its worker. A pod that the machine does not know is removed.
     fn end_pod(&mut self, pod: PodId, end: PodEnd) -> anyhow::Result<()> {
+        self.files.forget(pod);
         self.step(Input::PodChanged { pod, seen: Observation::Ended(end) })?;
         self.tell_disruption(pod);
         if let Some(id) = self.pods.id(pod) {

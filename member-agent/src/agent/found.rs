@@ -52,5 +52,13 @@ fn file_support(opened: &Opened, data: &DataFolder, config: &AgentConfig) -> Fil
         String::new()
     });
     let refusal = opened.files_refusal().unwrap_or_default();
-    FileSupport { disk: disk.into(), pod_copy_mib: opened.pod_copy_mib(), refusal: refusal.into() }
+    let pod_copy_mib = opened.pod_copy_mib().map(|limit| limit.min(cache_bytes(data, config) >> 20));
+    FileSupport { disk: disk.into(), pod_copy_mib, refusal: refusal.into() }
+}
+
+/// Returns the room that one job's datasets can count on in the cache. Pods fetch larger ones themselves.
+fn cache_bytes(data: &DataFolder, config: &AgentConfig) -> u64 {
+    let disk = nix::sys::statvfs::statvfs(data.path());
+    let half_of_disk = disk.map_or(u64::MAX, |disk| disk.blocks().saturating_mul(disk.fragment_size()) / 2);
+    config.entry.as_ref().and_then(|entry| entry.cache_bytes).unwrap_or(half_of_disk)
 }

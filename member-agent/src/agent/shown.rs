@@ -40,6 +40,7 @@ impl Agent {
         if self.machine.pod(pod).is_none() {
             return Ok(());
         }
+        self.files.watch_program(pod, &detail.containers);
         let restarts = detail.restarts;
         let before = self.details.remove(&pod).unwrap_or_default();
         let fault_changed = before.fault() != detail.fault();

@@ -14,6 +14,7 @@
 mod documents;
 mod error;
 mod exec;
+mod files;
 mod folder;
 pub(crate) mod gang;
 pub mod kubernetes;
@@ -32,8 +33,10 @@ pub mod simulated;
 pub use documents::{DocumentKind, Documents, PodDocument};
 pub use error::{BackendError, RefusalReason};
 pub use exec::{Exec, ExecInput, ExecOptions, ExecOutput};
+pub use files::{COLLECTED_BYTES_MAX, FileAgent, PodCheckpoint, PodFolder, Restore, TreeName};
 use futures::future::BoxFuture;
 pub use logs::{LogOptions, LogOutput, LogStream};
+use muster_files::live::Folder;
 pub use muster_model::{Capabilities, Capability};
 pub use nodes::{NodeList, NodeQuery};
 pub use open::huge_pages;
@@ -108,6 +111,19 @@ pub trait Backend: Send + Sync {
     ) -> BoxFuture<'_, Result<(), BackendError>> {
         Box::pin(async { Ok(()) })
     }
+
+    /// Opens a folder of a started pod. It can be read until [`Backend::recorded`], or, if the backend calls
+    /// [`FileAgent::program_exited`], until that call returns.
+    fn open_folder(
+        &self,
+        _pod: PodId,
+        _folder: PodFolder,
+    ) -> BoxFuture<'_, Result<Box<dyn Folder>, BackendError>> {
+        Box::pin(async { Err(BackendError::NoExec("the pods of this member have no files".to_owned())) })
+    }
+
+    /// Connects the backend to the store. The agent calls it once, before it starts a pod.
+    fn connect_files(&self, _agent: std::sync::Arc<dyn FileAgent>) {}
 
     /// A pod's output, as the kubelet serves it.
     fn logs(&self, pod: PodId, options: LogOptions) -> BoxFuture<'_, Result<LogStream, BackendError>>;

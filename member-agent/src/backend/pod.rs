@@ -7,6 +7,7 @@ use muster_model::Outputs;
 use serde_json::Value;
 
 use super::documents::Documents;
+use super::files::PodCheckpoint;
 pub use crate::data::PodData;
 use crate::shim::deadline::FenceGrant;
 use crate::shim::protocol::StopReason;
@@ -85,9 +86,14 @@ pub struct PodFiles {
     pub setup: Vec<String>,
     /// Whether the pod gets a folder for outputs, and may run if nothing can collect them.
     pub outputs: Option<Outputs>,
+    pub checkpoint: Option<PodCheckpoint>,
 }
 
 impl PodSpec {
+    pub(crate) fn checkpoint(&self) -> Option<&PodCheckpoint> {
+        self.files.as_ref()?.checkpoint.as_ref()
+    }
+
     /// Whether a user created it as a Pod. The pods of other jobs have a suffix after the job's name.
     pub(crate) fn is_bare(&self) -> bool {
         self.identity.name == self.identity.job

@@ -38,6 +38,8 @@ pub struct PodData {
     pub manifest: PathBuf,
     /// Set if the job names the dataset as a version of a model.
     pub model: Option<ModelUse>,
+    /// Set if the pod fetches the dataset itself, and the paths above do not exist.
+    pub direct: Option<muster_model::DirectData>,
 }
 
 impl PodData {
@@ -156,6 +158,7 @@ impl DataFolder {
             name: id.name,
             version: id.version,
             model: None,
+            direct: None,
         })
     }
 

@@ -5,9 +5,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use futures::FutureExt;
+use futures::future::{BoxFuture, OptionFuture};
 use muster_api::files::{OriginDetails, OutputOrigin};
-use muster_member_machine::{EndReason, PodEnd, PodId, PodView};
-use muster_model::DesiredAttempt;
+use muster_member_machine::{EndReason, Note, PodEnd, PodId, PodView};
+use muster_model::{DesiredAttempt, EventSeverity};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::kept::{self, Kept, Record};
@@ -41,16 +43,65 @@ impl Outputs {
         Outputs { kept, _retries: retries, uploads, events, held: BTreeMap::new() }
     }
 
-    /// Starts to store the outputs of an ended pod. Returns false if it has none, so that its end need not wait.
-    pub(crate) fn hold(&mut self, view: &PodView<'_>, end: &PodEnd, containers: &[ContainerStatus]) -> bool {
-        let attempt = view.attempt;
-        let is_wanted = attempt.spec.rules.files.as_ref().is_some_and(|files| files.outputs.is_some());
-        if !is_wanted
-            || !may_have_outputs(end)
-            || !self.uploads.backend.capabilities().has(Capability::Programs)
-        {
+    /// Starts to store the outputs of an ended pod, after its last checkpoint. Returns false if it has neither, so that
+    /// its end need not wait.
+    pub(crate) fn hold(
+        &mut self,
+        view: &PodView<'_>,
+        end: &PodEnd,
+        containers: &[ContainerStatus],
+        checkpoint: Option<BoxFuture<'static, ()>>,
+    ) -> bool {
+        let mut upload = if may_have_outputs(end) { self.upload(view) } else { None };
+        if upload.is_none() && checkpoint.is_none() {
             return false;
         }
+        if let Some(upload) = &mut upload {
+            upload.origin.exit_code = stored_exit_code(end);
+            upload.reason = end.reason;
+            upload.container =
+                containers.iter().find(|container| !container.init).map(|first| first.name.clone());
+        }
+        let events = self.events.clone();
+        let pod = view.id;
+        let kept = self.kept.clone();
+        // An earlier agent gave up the upload, and stopped before it recorded the pod's end.
+        let has_record = kept.hold(pod);
+        let task = tokio::spawn(async move {
+            OptionFuture::from(checkpoint).await;
+            let outcome = match upload {
+                Some(upload) if !has_record => Box::pin(store_or_keep(&upload, &kept)).await,
+                _ => Outcome { is_stored: false, warning: None, missing: None },
+            };
+            kept.announce(pod).await;
+            events.tell(News::OutputsDone { pod, is_stored: outcome.is_stored, warning: outcome.warning });
+        });
+        self.held.insert(pod, Held { end: end.clone(), _task: AbortOnDropHandle::new(task) });
+        true
+    }
+
+    /// Returns the upload of large outputs from a Pod whose program has exited. It yields whether they are stored.
+    pub(crate) fn store_in_place(&self, view: &PodView<'_>) -> Option<BoxFuture<'static, bool>> {
+        let upload = self.upload(view)?;
+        let events = self.events.clone();
+        let attempt = view.attempt.clone();
+        let warn = move |message| {
+            events.tell(News::Note(Note {
+                job: attempt.job.clone(),
+                uid: attempt.uid,
+                epoch: attempt.epoch,
+                reason: "OutputsWaiting",
+                message,
+                severity: EventSeverity::Warning,
+            }));
+        };
+        Some(async move { upload.store_in_place(warn).await }.boxed())
+    }
+
+    /// Describes a pod's outputs as far as they are known before its end. `None` if none are stored.
+    fn upload(&self, view: &PodView<'_>) -> Option<Upload> {
+        let attempt = view.attempt;
+        attempt.spec.rules.files.as_ref()?.outputs?;
         let name = view.name();
         let origin = OutputOrigin {
             kind: attempt.job.kind.as_str().to_owned(),
@@ -58,38 +109,22 @@ impl Outputs {
             epoch: view.id.epoch.0,
             slot: slot(attempt, view.pod.index, &name),
             pod: name,
-            exit_code: stored_exit_code(end),
+            exit_code: None,
             details: Some(OriginDetails {
                 job_uid: attempt.job_uid().to_string(),
                 serial: view.id.serial,
                 ..OriginDetails::default()
             }),
         };
-        let upload = Upload {
+        self.uploads.backend.capabilities().has(Capability::Programs).then(|| Upload {
             uploads: self.uploads.clone(),
             pod: backend_id(attempt.uid, view.id, view.pod.index),
             namespace: attempt.job.namespace.to_string(),
             origin,
-            reason: end.reason,
-            container: containers.iter().find(|container| !container.init).map(|first| first.name.clone()),
+            reason: EndReason::Stopped,
+            container: None,
             folder: self.kept.folder(view.id),
-        };
-        let events = self.events.clone();
-        let pod = view.id;
-        let kept = self.kept.clone();
-        // An earlier agent gave up the upload, and stopped before it recorded the pod's end.
-        let has_record = kept.hold(pod);
-        let task = tokio::spawn(async move {
-            let outcome = if has_record {
-                Outcome { is_stored: false, warning: None, missing: None }
-            } else {
-                Box::pin(store_or_keep(&upload, &kept)).await
-            };
-            kept.announce(pod).await;
-            events.tell(News::OutputsDone { pod, is_stored: outcome.is_stored, warning: outcome.warning });
-        });
-        self.held.insert(pod, Held { end: end.clone(), _task: AbortOnDropHandle::new(task) });
-        true
+        })
     }
 
     /// Notes whether the agent has a session with the hub.

@@ -310,6 +310,7 @@ impl Kept {
 pub(super) fn delete(folder: &Path) {
     remove(folder);
     remove(&folder.with_file_name(log_note(folder)));
+    super::draft::files(folder).iter().for_each(|file| remove(file));
 }
 
 fn remove(path: &Path) {

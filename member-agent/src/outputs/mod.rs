@@ -6,8 +6,11 @@
 //! ```
 //!
 //! The journal has no record of the wait. A restarted agent finds the pod ended again, and repeats the upload.
+//! A Pod's large outputs never reach the agent's disk: `in_place` stores them before its end, and `draft` adds the log.
 
+mod draft;
 mod held;
+mod in_place;
 mod kept;
 mod upload;
 

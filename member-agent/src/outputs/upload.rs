@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::Semaphore;
 
+use super::draft;
 use crate::backend::{Backend, BackendError, LogOptions, PodId};
 use crate::file_tree::{self, blocking};
 use crate::shim::durable::{self, Durability};
@@ -39,7 +40,7 @@ pub(super) const NO_ROOM: u16 = 507;
 pub(super) struct Uploads {
     pub(super) backend: Arc<dyn Backend>,
     pub(super) store: Store,
-    turns: Semaphore,
+    pub(super) turns: Semaphore,
     /// Counts the steps of all uploads, because one that waits for its turn has not stalled.
     steps: AtomicU64,
     /// Whether the agent has a session with the hub.
@@ -107,6 +108,9 @@ impl Uploads {
         origin: &OutputOrigin,
         folder: &Path,
     ) -> Result<Option<String>, Error> {
+        if draft::exists(folder) {
+            return draft::complete(&self.store.client(namespace), origin, folder).boxed().await;
+        }
         let scan = scan_of(folder).await?;
         let left_out = left_out_of(&scan);
         let mut details = origin.details.clone().unwrap_or_default();
@@ -183,10 +187,12 @@ impl Upload {
     ) -> Result<Vec<String>, String> {
         let disk = |error: io::Error| format!("this member's disk: {error}");
         DirBuilder::new().recursive(true).mode(0o700).create(&self.folder).map_err(disk)?;
-        let result = self.collect().await;
+        let is_in_store = draft::exists(&self.folder);
+        let result = if is_in_store { Ok(()) } else { self.collect().await };
         let log = self.log_name();
         let mut entries = fs::read_dir(&self.folder).map_err(disk)?;
-        let is_empty = entries.all(|entry| entry.is_ok_and(|entry| entry.file_name() == *log));
+        let is_empty =
+            !is_in_store && entries.all(|entry| entry.is_ok_and(|entry| entry.file_name() == *log));
         let mut gaps = Vec::new();
         match result {
             Ok(()) if is_empty => *collected.lock() = Collected::Nothing,
@@ -221,13 +227,11 @@ impl Upload {
         if let Ok(Some(name)) = durable::read_json(self.root(), &log_note(&self.folder)) {
             return name;
         }
-        let mut name = JobFiles::LOG_FILE.to_owned();
-        let mut number = 0;
-        while fs::symlink_metadata(self.folder.join(&name)).is_ok() {
-            number += 1;
-            name = format!("muster.{number}.log");
-        }
-        name
+        free_log_name(|name| fs::symlink_metadata(self.folder.join(name)).is_ok())
+    }
+
+    pub(super) fn note_log_name(&self, name: &str) -> io::Result<()> {
+        durable::write_json(self.root(), &log_note(&self.folder), &name, Durability::UntilReboot)
     }
 
     fn root(&self) -> &Path {
@@ -247,7 +251,7 @@ impl Upload {
     }
 
     async fn add_log(&self, name: &str) -> io::Result<()> {
-        durable::write_json(self.root(), &log_note(&self.folder), &name, Durability::UntilReboot)?;
+        self.note_log_name(name)?;
         let container = self.container.clone();
         let options = LogOptions { container, limit_bytes: Some(LOG_MAX_BYTES), ..LogOptions::default() };
         let mut log = self.uploads.backend.logs(self.pod.clone(), options).await.map_err(io::Error::other)?;
@@ -294,6 +298,26 @@ pub(super) fn log_note(folder: &Path) -> String {
     format!("{}.log-name", folder.file_name().unwrap_or_default().display())
 }
 
+/// Returns the first name for the log that is not taken.
+pub(super) fn free_log_name(is_taken: impl Fn(&str) -> bool) -> String {
+    let mut name = JobFiles::LOG_FILE.to_owned();
+    let mut number = 0;
+    while is_taken(&name) {
+        number += 1;
+        name = format!("muster.{number}.log");
+    }
+    name
+}
+
+/// Returns a phrase on the entries that no tree can hold.
+pub(super) fn special_files(names: &[String]) -> Option<String> {
+    Some(format!(
+        "special files and links that leave the folder ({}), such as {}",
+        names.len(),
+        names.first()?
+    ))
+}
+
 async fn scan_of(folder: &Path) -> Result<Scan, Error> {
     let folder = folder.to_owned();
     blocking(move || Scan::of(&folder, Rules::EVERYTHING)).await
@@ -301,9 +325,8 @@ async fn scan_of(folder: &Path) -> Result<Scan, Error> {
 
 /// Returns a phrase on the files of the pod that a scanned folder lacks.
 fn left_out_of(scan: &Scan) -> Option<String> {
-    if let Some(first) = scan.left_out.first() {
-        let count = scan.left_out.len();
-        return Some(format!("special files and links that leave the folder ({count}), such as {first}"));
+    if let Some(phrase) = special_files(&scan.left_out) {
+        return Some(phrase);
     }
     let has_note = scan.entries().any(|entry| entry.name == Path::new(JobFiles::LEFT_OUT_FILE));
     has_note.then(|| format!("the files that {} names", JobFiles::LEFT_OUT_FILE))

@@ -67,7 +67,11 @@ impl Machine {
     /// The grant of an attempt, for a hub that may not know it.
     fn held(&self, attempt: &Attempt) -> HeldAttempt {
         let desired = &attempt.desired;
-        let is_here = |data: &DataUse| DataNeed { data: data.clone(), fetch: None };
+        let is_here = |data: &DataUse| DataNeed {
+            data: data.clone(),
+            fetch: None,
+            direct_bytes: muster_model::Added(desired.direct(data).map(|direct| direct.bytes)),
+        };
         HeldAttempt {
             job: desired.job.clone(),
             uid: desired.uid,

@@ -82,6 +82,7 @@ pub fn desired(epoch: u64, pods: u32, completions: Option<u32>) -> DesiredAttemp
         active_deadline_left: None,
         checkpoint: None,
         data: vec![],
+        direct_data: Vec::new(),
     }
 }
 

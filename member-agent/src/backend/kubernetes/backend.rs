@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use kube::api::Api;
+use muster_files::live::Folder;
 use muster_model::{Capabilities, Capability};
 use muster_model::{Location, PriceClass};
 use serde_json::Value;
@@ -20,7 +21,8 @@ use super::documents::ClusterDocuments;
 use super::exporters::Exporter;
 use super::fenced::open_deadlines;
 use super::fencing::{FenceConfig, Fencing, serve};
-use super::files::NO_IMAGE;
+use super::files::{NO_IMAGE, checkpoint_folder, outputs_folder};
+use super::helper_calls::HelperCalls;
 use super::inner::Inner;
 use super::inventory::Inventory;
 use super::kept_logs::KeptLogs;
@@ -32,8 +34,8 @@ use super::view::View;
 use super::watch::{Nodes, Pods, follow};
 use super::{contact, datasets, renewal};
 use crate::backend::{
-    Backend, BackendError, Documents, Exec, ExecOptions, FenceGrant, LogOptions, LogStream, NodeList,
-    NodeQuery, ObservedPod, PodId, PodSpec, Started, Stop,
+    Backend, BackendError, Documents, Exec, ExecOptions, FenceGrant, FileAgent, LogOptions, LogStream,
+    NodeList, NodeQuery, ObservedPod, PodFolder, PodId, PodSpec, Started, Stop,
 };
 
 /// Member settings that apply to Pods in addition to their templates.
@@ -212,6 +214,7 @@ impl Backend for KubernetesBackend {
         muster_model::Backend::Kubernetes
             .capabilities()
             .with(Capability::Files, self.files_refusal().is_none())
+            .with(Capability::DirectFiles, self.files_refusal().is_none())
     }
 
     fn can_fence(&self) -> bool {
@@ -289,6 +292,28 @@ impl Backend for KubernetesBackend {
             collected.map_err(|error| BackendError::NoExec(format!("they are lost: {error}")))
         }
         .boxed()
+    }
+
+    fn open_folder(
+        &self,
+        pod: PodId,
+        which: PodFolder,
+    ) -> BoxFuture<'_, Result<Box<dyn Folder>, BackendError>> {
+        async move {
+            let mark = self.inner.marks.get(&pod).ok_or_else(|| BackendError::NotFound(pod.clone()))?;
+            let place = match which {
+                PodFolder::Checkpoint => checkpoint_folder(&mark.copies),
+                PodFolder::Outputs => Some(outputs_folder()),
+            };
+            let place = place.ok_or_else(|| BackendError::NoExec("it has no such folder".to_owned()))?;
+            let helpers = HelperCalls { calls: &self.inner.calls, id: &pod, pod: mark.target() };
+            helpers.folder(place).await.map_err(|error| BackendError::NoExec(error.to_string()))
+        }
+        .boxed()
+    }
+
+    fn connect_files(&self, agent: Arc<dyn FileAgent>) {
+        self.inner.courier.agent.get_or_init(|| agent);
     }
 
     fn outage(&self) -> Option<watch::Sender<bool>> {

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!  loader runs ------------> copy each folder in ------------------> the user's containers start
-//!  first container ends ---> fetch outputs beside the pod's mark --> release the keeper --> the Pod ends
+//!  first container ends ---> the agent stores the last checkpoint and large outputs
+//!                       `--> fetch other outputs beside the pod's mark --> release the keeper --> the Pod ends
 //! ```
 //!
 //! The sweeper starts each try from the Pod's state and the disk, so a new agent carries on. The keeper goes before the
@@ -11,7 +12,7 @@
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use futures::TryStreamExt;
@@ -26,7 +27,7 @@ use super::helper_calls::HelperCalls;
 use super::logs;
 use super::marks::{Mark, Marks};
 use super::status::Seen;
-use crate::backend::{BackendError, ContainerState, ExitReason, ExitRecord, PodId, PodState};
+use crate::backend::{BackendError, ContainerState, ExitReason, ExitRecord, FileAgent, PodId, PodState};
 
 /// The folder beside a pod's mark with its outputs.
 const FINAL: &str = "outputs";
@@ -44,6 +45,7 @@ const FETCH_PATIENCE: Duration = Duration::from_secs(3600);
 const COLLECT_PATIENCE: Duration = Duration::from_secs(30);
 
 pub(super) struct Courier {
+    pub(super) agent: OnceLock<Arc<dyn FileAgent>>,
     marks: Marks,
     /// A pod's entry is locked while a try runs.
     tries: Mutex<BTreeMap<PodId, Arc<tokio::sync::Mutex<Tries>>>>,
@@ -75,6 +77,7 @@ pub(super) enum Errand {
 
 /// One try for one Pod.
 struct Trip {
+    agent: Option<Arc<dyn FileAgent>>,
     calls: Calls,
     seen: Seen,
     mark: Mark,
@@ -85,7 +88,14 @@ struct Trip {
 impl Courier {
     pub(super) fn new(marks: Marks) -> Courier {
         let [inward, outward] = [AT_ONCE; 2].map(|places| Arc::new(Semaphore::new(places)));
-        Courier { marks, tries: Mutex::default(), inward, outward, tasks: Mutex::default() }
+        Courier {
+            agent: OnceLock::new(),
+            marks,
+            tries: Mutex::default(),
+            inward,
+            outward,
+            tasks: Mutex::default(),
+        }
     }
 
     /// Starts a try if a live Pod needs one, and none is running.
@@ -99,7 +109,14 @@ impl Courier {
         }
         let places = Arc::clone(if errand == Errand::Load { &self.inward } else { &self.outward });
         let folder = self.marks.folder(&seen.id);
-        let trip = Trip { calls: calls.clone(), seen: seen.clone(), mark, folder, places };
+        let trip = Trip {
+            agent: self.agent.get().cloned(),
+            calls: calls.clone(),
+            seen: seen.clone(),
+            mark,
+            folder,
+            places,
+        };
         let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
         while tasks.try_join_next().is_some() {}
         tasks.spawn(async move {
@@ -161,18 +178,19 @@ impl Trip {
     async fn load(&self) -> io::Result<()> {
         let _place = self.places.acquire().await.map_err(io::Error::other)?;
         for copy in &self.mark.copies {
-            self.helpers().load(copy).await?;
+            self.helpers().load(copy, self.agent.as_deref()).await?;
         }
         Ok(())
     }
 
     async fn fetch_and_release(&self, errand: Errand, tries: &mut Tries) -> io::Result<()> {
+        let began = Instant::now();
         tries.fetches = tries.fetches.saturating_add(1);
         if tries.fetches <= FETCHES_MAX
             && let Err(error) = self.fetch_final(errand).await
         {
             tries.failure = Some(error.to_string());
-            if matches!(error.kind(), ErrorKind::FileTooLarge | ErrorKind::InvalidData) {
+            if error.kind() == ErrorKind::InvalidData || began.elapsed() > FETCH_PATIENCE {
                 tries.fetches = FETCHES_MAX;
             }
             return Err(error);
@@ -188,16 +206,33 @@ impl Trip {
 
     async fn fetch_final(&self, errand: Errand) -> io::Result<()> {
         if errand == Errand::FetchWithinGrace {
-            match timeout(self.seen.grace / 2, self.wait_for_program()).await {
-                Ok(ended) => ended?,
-                // The keeper is killed together with a program that outlasts its grace period.
-                Err(_still_running) => {
-                    self.fetch(EARLY).await?;
-                    timeout(FETCH_PATIENCE, self.wait_for_program()).await??;
-                }
+            tokio::select! {
+                ended = timeout(FETCH_PATIENCE, self.wait_for_program()) => ended??,
+                () = self.fetch_early() => {}
             }
         }
-        self.fetch(FINAL).await
+        let id = self.seen.id.to_string();
+        match &self.agent {
+            Some(agent) if agent.program_exited(id, self.exit_code()).await => Ok(()),
+            _ => self.fetch(FINAL).await,
+        }
+    }
+
+    /// The keeper is killed together with a program that outlasts its grace period. This never returns.
+    async fn fetch_early(&self) {
+        tokio::time::sleep(self.seen.grace / 2).await;
+        if let Err(error) = self.fetch(EARLY).await {
+            tracing::info!(pod = %self.seen.id, %error, "cannot fetch the outputs of a stopping program");
+        }
+        std::future::pending().await
+    }
+
+    /// Returns the program's exit code, unless the Pod is being stopped. Only its end tells what a code means then.
+    fn exit_code(&self) -> Option<i32> {
+        match &self.seen.containers.iter().find(|container| !container.init)?.state {
+            ContainerState::Ended(end) if self.seen.deletion.is_none() => end.code,
+            _ => None,
+        }
     }
 
     async fn fetch(&self, name: &str) -> io::Result<()> {

@@ -11,7 +11,7 @@ use crate::backend::{BackendError, DocumentKind, PodData, PodSpec, RefusalReason
 const VOLUME: &str = "muster-datasets";
 const FOLDER: &str = "/muster/datasets";
 
-/// The limit on a job's datasets where each Pod gets a copy. The copies pass through the API server.
+/// The most of a job's datasets that the agent copies from its cache into each Pod, through the API server.
 pub(super) const POD_COPY_MIB: u64 = 10_240;
 
 /// Where a container finds the files.
@@ -151,6 +151,7 @@ mod tests {
             files,
             manifest,
             model: None,
+            direct: None,
         }];
         let volume = json!({"nfs": {"server": "10.0.0.9", "path": "/oregon"}});
         let made = manifest::manifest(&pod, "a", &[], None, Some(&volume)).unwrap();

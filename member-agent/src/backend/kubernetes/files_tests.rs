@@ -18,7 +18,10 @@ use crate::shim::clock::{Clock as _, SystemClock};
 const TIME: &str = "2026-11-21T10:00:00Z";
 
 fn with_outputs(outputs: Outputs) -> PodSpec {
-    PodSpec { files: Some(PodFiles { workdir: None, setup: Vec::new(), outputs: Some(outputs) }), ..pod() }
+    PodSpec {
+        files: Some(PodFiles { workdir: None, setup: Vec::new(), outputs: Some(outputs), checkpoint: None }),
+        ..pod()
+    }
 }
 
 fn with_everything() -> PodSpec {
@@ -26,6 +29,7 @@ fn with_everything() -> PodSpec {
         workdir: Some("/code".into()),
         setup: vec!["setup".to_owned()],
         outputs: Some(Outputs::Required),
+        checkpoint: None,
     };
     let data = PodData {
         model: None,
@@ -33,6 +37,7 @@ fn with_everything() -> PodSpec {
         version: "v1".to_owned(),
         files: "/files".into(),
         manifest: "/manifest".into(),
+        direct: None,
     };
     let mut pod = PodSpec { files: Some(files), data: vec![data], ..pod() };
     pod.template["spec"]["restartPolicy"] = json!("Never");

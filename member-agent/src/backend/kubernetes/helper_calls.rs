@@ -5,26 +5,31 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures::StreamExt;
+use muster_files::Error;
+use muster_files::live::{Folder, LocalFolder};
+use muster_files::pipe::Pipe;
 use muster_proto::federation::ExecStreams;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
-use tokio_util::io::{ReaderStream, SyncIoBridge};
+use tokio_util::io::{ReaderStream, StreamReader, SyncIoBridge};
 
 use super::calls::{Calls, Target, with_causes};
 use super::exec;
 use super::files::stream::{self, Intake, Unreadable};
-use super::files::{COMMAND, FolderCopy, KEEPER, LOADER};
+use super::files::{COMMAND, FolderCopy, KEEPER, LOADER, Source, staging};
 use crate::backend::exec::PART_BYTES;
-use crate::backend::{Exec, ExecInput, ExecOptions, ExecOutput, PodId};
+use crate::backend::{
+    COLLECTED_BYTES_MAX, Exec, ExecInput, ExecOptions, ExecOutput, FileAgent, PodId, TreeName,
+};
 
 /// A command counts as broken after this long without a byte.
 const SILENCE: Duration = Duration::from_secs(60);
 const BUFFER_BYTES: usize = 256 << 10;
 /// The part of a command's error output that is kept.
 const SAID_BYTES_MAX: usize = 512;
-/// The limits of one pod's outputs. The reserve protects the agent's journal.
-const OUTPUTS: Intake = Intake { bytes_max: 20 << 30, reserve_bytes: 256 << 20, is_shared: false };
+/// The limits of outputs that wait at the agent. The reserve protects its journal.
+const OUTPUTS: Intake = Intake { bytes_max: COLLECTED_BYTES_MAX, reserve_bytes: 256 << 20, is_shared: false };
 
 /// The helpers of one Pod.
 pub(super) struct HelperCalls<'a> {
@@ -35,12 +40,45 @@ pub(super) struct HelperCalls<'a> {
 
 impl HelperCalls<'_> {
     /// Copies a folder into the Pod, unless an earlier call has.
-    pub(super) async fn load(&self, copy: &FolderCopy) -> io::Result<()> {
-        if finish(self.open(LOADER, &["has", &copy.name]).await?, tokio::io::sink()).await.is_ok() {
+    pub(super) async fn load(&self, copy: &FolderCopy, agent: Option<&dyn FileAgent>) -> io::Result<()> {
+        if self.run(LOADER, &["has", &copy.name]).await.is_ok() {
             return Ok(());
         }
         let access = if copy.is_shared { "shared" } else { "own" };
-        push(self.open(LOADER, &["receive", &copy.name, access]).await?, copy.source.clone()).await
+        match &copy.source {
+            Source::Cached(folder) => {
+                return push(self.open(LOADER, &["receive", &copy.name, access]).await?, folder.clone())
+                    .await;
+            }
+            Source::Stored(tree) => {
+                let agent = agent.ok_or_else(|| io::Error::other("the backend has no store"))?;
+                Box::pin(self.load_tree(&copy.name, tree, agent)).await?;
+            }
+            Source::Empty => {}
+        }
+        self.run(LOADER, &["publish", &copy.name, access, &copy.place().to_string_lossy()]).await
+    }
+
+    /// Opens a folder through the keeper.
+    pub(super) async fn folder(&self, place: LocalFolder) -> io::Result<Box<dyn Folder>> {
+        Ok(Box::new(pipe(self.open(KEEPER, &["serve"]).await?).into_folder(place)))
+    }
+
+    /// Lets the loader fetch a tree, and makes it fail if another try cannot help.
+    async fn load_tree(&self, name: &str, tree: &TreeName, agent: &dyn FileAgent) -> io::Result<()> {
+        let fetched = match agent.tree(self.pod.namespace.to_owned(), tree.name.clone()).await {
+            Ok(tree) => pipe(self.open(LOADER, &["serve"]).await?).fetch(&tree, staging(name)).await,
+            Err(error) => Err(error),
+        };
+        let Err(error) = fetched else { return Ok(()) };
+        if !matches!(error, Error::Unavailable(_)) {
+            self.run(LOADER, &["fail", &format!("{name} was not copied into the Pod: {error}")]).await?;
+        }
+        Err(io::Error::other(error))
+    }
+
+    async fn run(&self, container: &str, words: &[&str]) -> io::Result<()> {
+        finish(self.open(container, words).await?, tokio::io::sink()).await
     }
 
     /// Copies the outputs to a new folder, which exists only once it is complete.
@@ -50,16 +88,44 @@ impl HelperCalls<'_> {
 
     /// Ends the keeper.
     pub(super) async fn release(&self) -> io::Result<()> {
-        finish(self.open(KEEPER, &["release"]).await?, tokio::io::sink()).await
+        self.run(KEEPER, &["release"]).await
     }
 
     async fn open(&self, container: &str, words: &[&str]) -> io::Result<Exec> {
-        let streams = ExecStreams { stdin: words[0] == "receive", stdout: true, stderr: true, tty: false };
+        let streams = ExecStreams {
+            stdin: matches!(words[0], "receive" | "serve"),
+            stdout: true,
+            stderr: true,
+            tty: false,
+        };
         let command = COMMAND.iter().chain(words).map(|word| (*word).to_owned()).collect();
         let options = ExecOptions { container: None, command, streams };
         let opened = exec::open(self.calls, (self.id, self.pod), container, &options).await;
         opened.map_err(|error| io::Error::other(with_causes(&error)))
     }
+}
+
+/// Connects to `serve`. It writes to its error output only when it fails.
+fn pipe(exec: Exec) -> Pipe {
+    let Exec { input, output } = exec;
+    let (near, far) = tokio::io::duplex(BUFFER_BYTES);
+    tokio::spawn(async move {
+        let mut parts = ReaderStream::with_capacity(far, PART_BYTES);
+        while let Some(Ok(part)) = parts.next().await {
+            if input.send(ExecInput::Stdin(part)).await.is_err() {
+                return;
+            }
+        }
+    });
+    let bytes = tokio_stream::wrappers::ReceiverStream::new(output).map(|part| match part {
+        ExecOutput::Stdout(bytes) => Ok(bytes),
+        ExecOutput::Stderr(said) => {
+            Err(io::Error::other(String::from_utf8_lossy(&said[..said.len().min(SAID_BYTES_MAX)]).trim()))
+        }
+        ExecOutput::Exited(code) => Err(io::Error::other(format!("it exited with {code}"))),
+        ExecOutput::Failed(why) => Err(io::Error::other(why)),
+    });
+    Pipe::new(StreamReader::new(bytes), near)
 }
 
 /// Sends a folder to a command's input.

@@ -11,7 +11,9 @@ use super::claim_templates::use_copies;
 use super::documents::names;
 use super::fenced::{forbidden, violates_pod_security};
 use super::fencing::{kept, with_user_of_image};
-use super::files::{FolderCopy, KeeperUser, NO_IMAGE, add_files, copies, has_loader, keepers};
+use super::files::{
+    FolderCopy, KeeperUser, NO_IMAGE, add_files, copies, has_loader, keepers, request_storage,
+};
 use super::gang::give_service;
 use super::inner::{Inner, target};
 use super::labels::POD;
@@ -49,10 +51,7 @@ impl Inner {
         }
         let fence = self.fence(&mut pod)?;
         let copies = copies(&pod, self.dataset_volume.as_ref());
-        let mut manifests = Vec::new();
-        for keeper in keepers(&pod, self.helper_image.as_deref())? {
-            manifests.push(self.manifest(&pod, fence.as_ref(), &copies, keeper)?);
-        }
+        let manifests = self.manifests(&pod, fence.as_ref(), &copies).await?;
         let mut started = Started::default();
         let Created { object, refusal } = match mark {
             Some(mark) => Created { object: self.marked(&pod, &mark).await?, refusal: None },
@@ -122,6 +121,24 @@ impl Inner {
             self.calls.release(target(seen), late_labels(pod)).await.map_err(CallError::of_start)?;
         self.view.apply_pod(&released);
         Ok(())
+    }
+
+    /// Builds one manifest for each keeper that the cluster may admit.
+    async fn manifests(
+        &self,
+        pod: &PodSpec,
+        fence: Option<&Fence>,
+        copies: &[FolderCopy],
+    ) -> Result<Vec<Value>, BackendError> {
+        let inputs = copies.to_vec();
+        let bytes = crate::file_tree::blocking(move || inputs.iter().map(FolderCopy::bytes).sum()).await;
+        let mut manifests = Vec::new();
+        for keeper in keepers(pod, self.helper_image.as_deref())? {
+            let mut manifest = self.manifest(pod, fence, copies, keeper)?;
+            request_storage(&mut manifest, bytes);
+            manifests.push(manifest);
+        }
+        Ok(manifests)
     }
 
     /// Builds a pod's manifest, with the helpers for its files.

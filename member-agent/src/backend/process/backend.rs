@@ -1,5 +1,7 @@
 //! The process backend: folders and shims behind the [`Backend`] trait.
 
+mod stop;
+
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::os::fd::RawFd;
@@ -7,13 +9,13 @@ use std::path::PathBuf;
 use std::process::{Output, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use muster_files::live::Folder;
 use muster_model::{Capabilities, Capability};
 use tokio::io::AsyncWriteExt;
-use tracing::warn;
 
 use super::changes::ChangeWatch;
 use super::containers::named_container;
@@ -21,8 +23,7 @@ use super::disk::{self, DiskWatch};
 use super::environment::inherited;
 use super::files;
 use super::gang_ports::{GangPorts, Port};
-use super::leftovers;
-use super::observation::{containers, exit_record, has_ended_for_good, observe, pod_has_ended, settle};
+use super::observation::{containers, exit_record, has_ended_for_good, observe, pod_has_ended};
 use super::probers::Probers;
 use super::template::{self, ContainerPlan, Machine, PodPlan};
 use super::users::{UidRange, Users};
@@ -31,19 +32,18 @@ use crate::backend::folder::{PodFolders, system};
 use crate::backend::log_stream::{Following, stream_log};
 use crate::backend::open_pods::OpenPods;
 use crate::backend::{
-    Backend, BackendError, Exec, ExecOptions, LogOptions, LogStream, ObservedPod, PodId, PodSpec, PodState,
-    Started, Stop,
+    Backend, BackendError, Exec, ExecOptions, LogOptions, LogStream, ObservedPod, PodFolder, PodId, PodSpec,
+    PodState, Started, Stop,
 };
-use crate::shim::client::{self, ClientError};
+use crate::shim::client;
 use crate::shim::clock::{Clock, SystemClock};
 use crate::shim::confidential::Confidential;
 use crate::shim::deadline::{Deadline, Due, FenceGrant};
 use crate::shim::descriptors::{close_others_on_exec, keep_on_exec};
-use crate::shim::durable;
-use crate::shim::identity::{Liveness, boot_id};
+use crate::shim::identity::boot_id;
 use crate::shim::isolation::{Isolation, IsolationRequest, probe};
 use crate::shim::protocol::{Refusal, Reply, Request};
-use crate::shim::record::{ExitReason, ShimRecord};
+use crate::shim::record::ExitReason;
 use crate::shim::server::Server;
 use crate::shim::spec::{ContainerSpec, DiskLimits, LOG_FILE, ResourceLimits, SHIM_FILE, ShimSpec};
 
@@ -51,9 +51,6 @@ use crate::shim::spec::{ContainerSpec, DiskLimits, LOG_FILE, ResourceLimits, SHI
 const LAUNCH_PATIENCE: Duration = Duration::from_secs(30);
 /// How long a shim may take to answer.
 pub(super) const ANSWER_PATIENCE: Duration = Duration::from_secs(2);
-/// How long SIGKILL may take to be seen.
-const KILL_PATIENCE: Duration = Duration::from_secs(10);
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
 /// Open file limit, enough for common training programs. Capped at the current hard limit.
 const OPEN_FILES: u64 = 1 << 20;
 
@@ -278,88 +275,6 @@ impl ProcessBackend {
         }
     }
 
-    async fn stop_pod(&self, pod: PodId, stop: Stop) -> Result<(), BackendError> {
-        let asked = self.blocking({
-            let pod = pod.clone();
-            move |backend| backend.ask_to_stop(&pod, stop)
-        });
-        match asked.await? {
-            Asked::Done => Ok(()),
-            Asked::Silent => {
-                warn!(%pod, "shim does not answer, waiting for the grace before killing it");
-                self.wait_for_end(&pod, Duration::from_millis(stop.grace_ms)).await?;
-                self.force(pod, stop.reason.into()).await
-            }
-            Asked::NoShim => self.force(pod, ExitReason::Lost).await,
-        }
-    }
-
-    fn ask_to_stop(&self, pod: &PodId, stop: Stop) -> Result<Asked, BackendError> {
-        let dir = self.folders.existing(pod)?;
-        if exit_record(&dir)?.is_some() {
-            return Ok(Asked::Done);
-        }
-        let request = Request::Stop { grace_ms: stop.grace_ms, reason: stop.reason, message: String::new() };
-        match client::request(&dir, &request, ANSWER_PATIENCE) {
-            Ok(_done_or_ended) => Ok(Asked::Done),
-            Err(ClientError::NotListening(_)) => Ok(Asked::NoShim),
-            Err(_) => Ok(Asked::Silent),
-        }
-    }
-
-    /// Waits until the pod's end is on record; true when it is.
-    async fn wait_for_end(&self, pod: &PodId, patience: Duration) -> Result<bool, BackendError> {
-        let dir = self.folders.of(pod);
-        let until = Instant::now() + patience;
-        loop {
-            if exit_record(&dir)?.is_some() {
-                return Ok(true);
-            }
-            if Instant::now() >= until {
-                return Ok(false);
-            }
-            tokio::time::sleep(LOOK_AGAIN).await;
-        }
-    }
-
-    /// Ends a pod without the help of its shim, and puts the end on record when it is certain.
-    async fn force(&self, pod: PodId, reason: ExitReason) -> Result<(), BackendError> {
-        let until = Instant::now() + KILL_PATIENCE;
-        loop {
-            let forced = self.blocking({
-                let pod = pod.clone();
-                move |backend| backend.force_once(&pod, reason)
-            });
-            if forced.await? {
-                return Ok(());
-            }
-            if Instant::now() >= until {
-                let slow = std::io::ErrorKind::TimedOut.into();
-                return Err(BackendError::System("wait for killed processes to end", slow));
-            }
-            tokio::time::sleep(LOOK_AGAIN).await;
-        }
-    }
-
-    fn force_once(&self, pod: &PodId, reason: ExitReason) -> Result<bool, BackendError> {
-        let dir = self.folders.existing(pod)?;
-        if exit_record(&dir)?.is_some() {
-            return Ok(true);
-        }
-        let Some(shim) = durable::read_json::<ShimRecord>(&dir, SHIM_FILE)? else {
-            let settled = settle(&dir, ExitReason::NotStarted, "stopped before its shim came up")?;
-            return Ok(matches!(settled, PodState::Ended(_)));
-        };
-        shim.shim.kill().map_err(system("kill the shim"))?;
-        let left = if shim.isolation == Isolation::Subreaper { leftovers::kill_all(pod) } else { 0 };
-        let is_gone = shim.shim.liveness().map_err(system("look at the shim"))? != Liveness::Alive;
-        if !is_gone || left > 0 {
-            return Ok(false);
-        }
-        let settled = settle(&dir, reason, "no shim answered; everything that was left was killed")?;
-        Ok(matches!(settled, PodState::Ended(_)))
-    }
-
     fn renew_pod(&self, pod: &PodId, grant: FenceGrant) -> Result<(), BackendError> {
         let dir = self.folders.existing(pod)?;
         if let Some(exit) = exit_record(&dir)? {
@@ -460,6 +375,15 @@ impl Backend for ProcessBackend {
         .boxed()
     }
 
+    fn open_folder(
+        &self,
+        pod: PodId,
+        which: PodFolder,
+    ) -> BoxFuture<'_, Result<Box<dyn Folder>, BackendError>> {
+        let work = self.folders.work(&pod);
+        self.blocking(move |_| files::open(&work, which).map_err(system("find the pod's folder"))).boxed()
+    }
+
     fn logs(&self, pod: PodId, options: LogOptions) -> BoxFuture<'_, Result<LogStream, BackendError>> {
         self.blocking(move |backend| backend.open_log(pod, options)).boxed()
     }
@@ -480,13 +404,6 @@ struct Prepared {
     confidential: Confidential,
     /// The attempt's reserved ports.
     ports: Vec<Port>,
-}
-
-/// The outcome of a request to a shim.
-enum Asked {
-    Done,
-    Silent,
-    NoShim,
 }
 
 fn is_due(grant: FenceGrant, grace_ms: u64) -> bool {

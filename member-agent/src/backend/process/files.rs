@@ -1,18 +1,21 @@
-//! A process pod's working folder, setup script and outputs. Both folders lie in the pod's own.
+//! A process pod's working folder, setup script, outputs and checkpoint folder. All lie in the pod's own folder.
 
 use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown, symlink};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use muster_model::JobFiles;
+use muster_files::live::{Folder, LocalFolder};
+use muster_model::{CheckpointDir, JobFiles};
 use serde_json::{Value, json};
 
-use crate::backend::{BackendError, PodFiles, PodSpec};
+use crate::backend::{BackendError, PodCheckpoint, PodFiles, PodFolder, PodSpec, Restore};
 use crate::file_tree;
-use crate::shim::spec::OUTPUTS_FOLDER;
+use crate::shim::spec::{OUTPUTS_FOLDER, WORK_FOLDER};
 
 /// The file beside a working folder that marks it as a copy from the store.
 const COPY_MARK: &str = "work-is-copy";
+/// The file beside a working folder with the path of the checkpoint folder in it.
+const CHECKPOINT_NOTE: &str = "checkpoint-dir";
 
 /// Returns the folder for outputs, beside the working folder.
 fn outputs(work: &Path) -> PathBuf {
@@ -33,6 +36,9 @@ pub(super) fn add_to_template(pod: &mut PodSpec, work: &Path) {
     }
     if files.outputs.is_some() {
         own.push((JobFiles::OUTPUT_VARIABLE, outputs(work)));
+    }
+    if let Some(checkpoint) = &files.checkpoint {
+        own.push((CheckpointDir::VARIABLE, work.join(&checkpoint.path)));
     }
     for (name, path) in own {
         env.retain(|entry| entry["name"] != name);
@@ -61,12 +67,46 @@ pub(super) fn create(files: &PodFiles, work: &Path) -> Result<(), BackendError> 
         if files.outputs.is_some() {
             fs::create_dir_all(outputs(work))?;
         }
+        if let Some(checkpoint) = &files.checkpoint {
+            restore(checkpoint, work)?;
+        }
         Ok(())
     };
     create().map_err(|error| {
         let _ = file_tree::remove(work);
         BackendError::Launch(format!("cannot create the pod's working folder: {error}"))
     })
+}
+
+/// Creates the checkpoint folder. A checkpoint replaces whatever the working folder has there.
+fn restore(checkpoint: &PodCheckpoint, work: &Path) -> io::Result<()> {
+    if checkpoint.path.is_absolute() || checkpoint.path.iter().any(|part| part == "..") {
+        return Err(io::Error::other("the checkpoint folder lies outside of it"));
+    }
+    fs::create_dir_all(work)?;
+    let folder = within_pod(work, Path::new(WORK_FOLDER).join(&checkpoint.path)).create()?;
+    if let Some(Restore::Folder(download)) = &checkpoint.restore {
+        file_tree::remove(&folder)?;
+        fs::rename(download, &folder)?;
+    }
+    fs::write(work.with_file_name(COPY_MARK), "")?;
+    fs::write(work.with_file_name(CHECKPOINT_NOTE), checkpoint.path.as_os_str().as_encoded_bytes())
+}
+
+/// Opens a folder of a started pod.
+pub(super) fn open(work: &Path, folder: PodFolder) -> io::Result<Box<dyn Folder>> {
+    let path = match folder {
+        PodFolder::Outputs => PathBuf::from(OUTPUTS_FOLDER),
+        PodFolder::Checkpoint => {
+            Path::new(WORK_FOLDER).join(fs::read_to_string(work.with_file_name(CHECKPOINT_NOTE))?)
+        }
+    };
+    Ok(Box::new(within_pod(work, path)))
+}
+
+fn within_pod(work: &Path, path: PathBuf) -> LocalFolder {
+    let base = work.with_file_name("");
+    LocalFolder { seen_as: base.join(&path), base, path }
 }
 
 /// Deletes an ended pod's copy of its working folder in the background. The mark goes last, so that the next agent can finish.

@@ -120,6 +120,7 @@ pub fn job(epoch: u64, template: &str) -> DesiredAttempt {
         active_deadline_left: None,
         checkpoint: None,
         data: vec![],
+        direct_data: Vec::new(),
     }
 }
 

@@ -5,21 +5,28 @@
 //! | `wait NAME..` | the loader: succeeds once these folders exist |
 //! | `has NAME` | succeeds if the folder exists |
 //! | `receive NAME own\|shared` | reads a stream, and gives the folder its name once the hash is right |
+//! | `serve` | lists, sends and fetches trees for the agent; see [`muster_files::pipe`] |
+//! | `publish NAME own\|shared PLACE` | moves a fetched tree to its place, or creates an empty folder there |
+//! | `fail REASON` | makes the loader fail |
 //! | `keep` | the keeper: runs until `release`, also after SIGTERM |
 //! | `send` | writes the outputs as a stream |
 //! | `release` | ends the keeper |
 
 use std::fs;
 use std::io::{self, ErrorKind, Read};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
+use muster_files::live::LocalFolder;
 use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
 
+use super::inputs::staging_name;
 use super::stream::{self, Intake, Unreadable};
 use super::{FILES_PATH, MARKERS_PATH, OUTPUT};
+use crate::file_tree;
 
 /// Marker file: the reason why the folders will never arrive.
 const FAILED: &str = "failed";
@@ -48,7 +55,7 @@ struct Reporting<R> {
     reported: Option<Instant>,
 }
 
-/// Runs `muster pod-files ARGS..`. It blocks, and needs no async runtime.
+/// Runs `muster pod-files ARGS..`. It blocks.
 ///
 /// # Errors
 /// The words are unknown, or the command failed.
@@ -57,7 +64,12 @@ pub fn run_files_helper(args: &[String]) -> anyhow::Result<()> {
     let words: Vec<&str> = args.iter().map(String::as_str).collect();
     match words.as_slice() {
         ["wait", names @ ..] => catch_sigterm().and_then(|()| volumes.wait(names, PATIENCE)),
-        ["has", name] => fs::metadata(volumes.files.join(name)).map(drop).context("the folder is missing"),
+        ["has", name] => volumes.has(name),
+        ["serve"] => volumes.serve(),
+        ["publish", name, access, place] => {
+            Ok(volumes.publish(name, *access == "shared", Path::new(place))?)
+        }
+        ["fail", reason] => Ok(volumes.give_up(reason)?),
         ["receive", name, access] => volumes.receive(io::stdin().lock(), name, *access == "shared"),
         ["keep"] => catch_sigterm().map(|()| volumes.keep()),
         ["send"] => Ok(volumes.send()?),
@@ -85,6 +97,58 @@ impl Volumes {
             std::thread::sleep(LOOK_AGAIN);
         }
         Ok(())
+    }
+
+    /// The question shows that the agent is alive, so the loader keeps waiting through an outage of the store.
+    fn has(&self, name: &str) -> anyhow::Result<()> {
+        fs::write(self.markers.join(PROGRESS), "")?;
+        fs::metadata(self.files.join(name)).map(drop).context("the folder is missing")
+    }
+
+    fn serve(&self) -> anyhow::Result<()> {
+        let _is_first = rustls::crypto::aws_lc_rs::default_provider().install_default();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let marker = self.markers.join(PROGRESS);
+        runtime.spawn(async move {
+            while fs::write(&marker, "").is_ok() {
+                tokio::time::sleep(PATIENCE / 10).await;
+            }
+        });
+        let ended = runtime.block_on(muster_files::pipe::serve(tokio::io::stdin(), tokio::io::stdout()));
+        // A read of standard input cannot be cancelled.
+        runtime.shutdown_background();
+        Err(ended.into())
+    }
+
+    /// The folder `name` appears last, because the loader waits for it.
+    fn publish(&self, name: &str, is_shared: bool, place: &Path) -> io::Result<()> {
+        let fetched = self.files.join(staging_name(name));
+        let is_nested = place != Path::new(name);
+        let mut content = fetched.clone();
+        if is_nested {
+            let folder =
+                LocalFolder { base: self.files.clone(), path: place.to_owned(), seen_as: PathBuf::new() }
+                    .create()?;
+            if fetched.exists() {
+                file_tree::remove(&folder)?;
+                fs::rename(&fetched, &folder)?;
+            }
+            // The folders above it may be new too.
+            content = self.files.join(place.iter().take(2).collect::<PathBuf>());
+        }
+        fs::create_dir_all(&fetched)?;
+        if is_shared {
+            file_tree::walk(&content, |path, seen| {
+                file_tree::allow(path, seen, (seen.mode() >> 6 & 0o7) * 0o111)
+            })?;
+        }
+        fs::rename(fetched, self.files.join(name))
+    }
+
+    fn give_up(&self, reason: &str) -> io::Result<()> {
+        let temporary = self.markers.join("failed.tmp");
+        fs::write(&temporary, reason)?;
+        fs::rename(temporary, self.markers.join(FAILED))
     }
 
     fn receive(&self, input: impl Read, name: &str, is_shared: bool) -> anyhow::Result<()> {
@@ -117,9 +181,7 @@ impl Volumes {
             ErrorKind::TimedOut => "the agent's log names the cause",
             _ => return Err(error.into()),
         };
-        let temporary = self.markers.join("failed.tmp");
-        fs::write(&temporary, format!("{name} was not copied into the Pod: {error}; {next}"))?;
-        fs::rename(temporary, self.markers.join(FAILED))?;
+        self.give_up(&format!("{name} was not copied into the Pod: {error}; {next}"))?;
         Err(error.into())
     }
 

@@ -1,21 +1,24 @@
-//! Working folders, copied datasets and outputs inside a Pod (decision 0018).
+//! Working folders, datasets, checkpoints and outputs inside a Pod (decision 0018).
 //!
 //! ```text
 //!  agent --exec: receive--> loader, an init container --emptyDir--> the user's containers
 //!  agent <--exec: send----- keeper, a second container <--emptyDir-- the first container
+//!  agent <--exec: serve---> either helper <--signed URLs--> bucket        checkpoints, and all large files
 //! ```
 //!
 //! `template` adds the two helpers to a Pod, `helper` is their program, `stream` is the format of a folder on its way,
 //! and `state` reads their status. Nothing here calls the cluster; the agent's side is `courier`.
 
 mod helper;
+mod inputs;
 mod state;
 pub(super) mod stream;
 mod template;
 
 pub use helper::run_files_helper;
+pub(super) use inputs::{FolderCopy, Source, checkpoint_folder, copies, outputs_folder, staging};
 pub(super) use state::{GIVEN_UP_SECONDS, Helpers, Stage};
-pub(super) use template::{FolderCopy, KeeperUser, NO_IMAGE, add_files, copies, has_loader, keepers};
+pub(super) use template::{KeeperUser, NO_IMAGE, add_files, has_loader, keepers, request_storage};
 
 /// The init container that waits until all folders have arrived.
 pub(super) const LOADER: &str = "muster-files";
@@ -30,3 +33,9 @@ const FILES_PATH: &str = "/muster-files";
 const MARKERS_PATH: &str = "/muster-markers";
 /// The folder for outputs within the volume.
 const OUTPUT: &str = "output";
+/// The working folder within the volume.
+const WORKDIR: &str = "workdir";
+/// The checkpoint within the volume. The loader moves it into the working folder if it belongs there.
+const CHECKPOINT: &str = "checkpoint";
+const WORKDIR_PATH: &str = "/muster/workdir";
+const OUTPUT_PATH: &str = "/muster/output";

@@ -2,15 +2,16 @@
 //!
 //! Helpers pass the Pod Security level `restricted`, except for a keeper that must read the files of an unknown user.
 
-use std::path::PathBuf;
+use std::path::Path;
 
 use k8s_openapi::api::core::v1::Pod;
-use muster_model::{JobFiles, Outputs};
-use serde::{Deserialize, Serialize};
+use muster_model::{CheckpointDir, JobFiles, Outputs};
 use serde_json::{Map, Value, json};
 
-use super::{COMMAND, FILES_PATH, KEEPER, LOADER, MARKERS_PATH, OUTPUT};
-use crate::backend::kubernetes::datasets;
+use super::inputs::{FolderCopy, program_user};
+use super::{
+    CHECKPOINT, COMMAND, FILES_PATH, KEEPER, LOADER, MARKERS_PATH, OUTPUT, OUTPUT_PATH, WORKDIR, WORKDIR_PATH,
+};
 use crate::backend::kubernetes::template_fields::{array, malformed, refused};
 use crate::backend::{BackendError, PodFiles, PodSpec, RefusalReason};
 
@@ -19,10 +20,8 @@ pub(in super::super) const NO_IMAGE: &str = "its entry has no `fence` with an im
 
 const FILES_VOLUME: &str = "muster-files";
 const MARKERS_VOLUME: &str = "muster-markers";
-/// The working folder within the volume.
-const WORKDIR: &str = "workdir";
-const WORKDIR_PATH: &str = "/muster/workdir";
-const OUTPUT_PATH: &str = "/muster/output";
+/// Smaller inputs request no storage, which a namespace's quota or LimitRange could refuse.
+const REQUESTED_BYTES_MIN: u64 = 16 << 20;
 /// The helpers' user if the template names none but root.
 const NONROOT: u64 = 65_532;
 const ENFORCED_LEVEL: &str = "pod-security.kubernetes.io/enforce";
@@ -38,50 +37,13 @@ pub(in super::super) enum KeeperUser {
     Restricted,
 }
 
-/// A folder of the agent that is copied into a Pod.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(in super::super) struct FolderCopy {
-    pub(in super::super) source: PathBuf,
-    /// The folder's name within the volume.
-    pub(in super::super) name: String,
-    /// The path in the user's containers.
-    path: String,
-    /// Whether its users may differ from the helper's, so that all need the owner's permissions.
-    pub(in super::super) is_shared: bool,
-}
-
-/// Returns the folders to copy into a pod. Datasets are among them unless a volume provides them.
-pub(in super::super) fn copies(pod: &PodSpec, dataset_volume: Option<&Value>) -> Vec<FolderCopy> {
-    let mut copies = Vec::new();
-    if let Some(source) = pod.files.as_ref().and_then(|files| files.workdir.clone()) {
-        let is_shared = program_user(&pod.template["spec"]).is_none();
-        copies.push(FolderCopy {
-            source,
-            name: WORKDIR.to_owned(),
-            path: WORKDIR_PATH.to_owned(),
-            is_shared,
-        });
-    }
-    if dataset_volume.is_none() {
-        for (number, data) in pod.data.iter().enumerate() {
-            let name = format!("dataset-{number}");
-            copies.push(FolderCopy {
-                source: data.files.clone(),
-                name,
-                path: datasets::path(data),
-                is_shared: true,
-            });
-        }
-    }
-    copies
-}
-
 /// Returns the keepers to offer to the cluster, the best one first. `None` stands for a Pod without a keeper.
 pub(in super::super) fn keepers(
     pod: &PodSpec,
     image: Option<&str>,
 ) -> Result<Vec<Option<KeeperUser>>, BackendError> {
     let outputs = pod.files.as_ref().and_then(|files| files.outputs);
+    let outputs = pod.checkpoint().map(|_| Outputs::Required).or(outputs);
     let mut keepers = Vec::new();
     if outputs.is_some() && image.is_some() {
         let level = pod.documents.namespace_labels().get(ENFORCED_LEVEL);
@@ -115,6 +77,9 @@ pub(in super::super) fn add_files(
         let program =
             program.ok_or_else(|| malformed("spec.template.spec.containers", "must have a container"))?;
         prepare_program(program, files)?;
+        if let Some(copy) = copies.iter().find(|copy| copy.name == CHECKPOINT) {
+            give_checkpoint(program, copy)?;
+        }
     }
     let has_outputs = pod.files.as_ref().is_some_and(|files| files.outputs.is_some());
     if copies.is_empty() && !has_outputs {
@@ -143,6 +108,18 @@ pub(in super::super) fn add_files(
     }
     allow_scale_down(&mut pod.template);
     Ok(())
+}
+
+/// Lets a manifest's loader request the storage for the Pod's inputs, so that no Node is given more than it can hold.
+pub(in super::super) fn request_storage(manifest: &mut Value, bytes: u64) {
+    let inits = manifest.pointer_mut("/spec/initContainers").and_then(Value::as_array_mut);
+    let loader = inits.into_iter().flatten().find(|container| container["name"] == LOADER);
+    if let Some(loader) = loader
+        && bytes >= REQUESTED_BYTES_MIN
+    {
+        loader["resources"]["requests"]["ephemeral-storage"] =
+            json!(format!("{}Mi", bytes.div_ceil(1 << 20)));
+    }
 }
 
 /// Returns whether a Pod waits for its folders before the user's containers start.
@@ -198,7 +175,15 @@ fn prepare_program(program: &mut Map<String, Value>, files: &PodFiles) -> Result
     Ok(())
 }
 
-/// Mounts a folder of the volume. Its variable comes first, so that the template's values can refer to it.
+fn give_checkpoint(program: &mut Map<String, Value>, copy: &FolderCopy) -> Result<(), BackendError> {
+    if copy.place() == Path::new(CHECKPOINT) {
+        give_folder(program, CHECKPOINT, &copy.path, CheckpointDir::VARIABLE)
+    } else {
+        set_variable(program, CheckpointDir::VARIABLE, &copy.path)
+    }
+}
+
+/// Mounts a folder of the volume, and names it in a variable.
 fn give_folder(
     program: &mut Map<String, Value>,
     name: &str,
@@ -206,6 +191,11 @@ fn give_folder(
     variable: &str,
 ) -> Result<(), BackendError> {
     array(program, "volumeMounts")?.push(json!({"name": FILES_VOLUME, "mountPath": path, "subPath": name}));
+    set_variable(program, variable, path)
+}
+
+/// The variable comes first, so that the template's values can refer to it.
+fn set_variable(program: &mut Map<String, Value>, variable: &str, path: &str) -> Result<(), BackendError> {
     let variables = array(program, "env")?;
     variables.retain(|given| given["name"] != variable);
     variables.insert(0, json!({"name": variable, "value": path}));
@@ -213,7 +203,7 @@ fn give_folder(
 }
 
 fn mount_datasets(spec: &mut Map<String, Value>, copies: &[FolderCopy]) -> Result<(), BackendError> {
-    for copy in copies.iter().filter(|copy| copy.name != WORKDIR) {
+    for copy in copies.iter().filter(|copy| copy.name != WORKDIR && copy.name != CHECKPOINT) {
         let mount =
             json!({"name": FILES_VOLUME, "mountPath": copy.path, "subPath": copy.name, "readOnly": true});
         for list in ["initContainers", "containers"] {
@@ -260,10 +250,4 @@ fn resources(program: &Value) -> Value {
         }
     }
     resources
-}
-
-/// Returns the first container's user, if the template names one other than root.
-fn program_user(spec: &Value) -> Option<u64> {
-    let own = spec["containers"][0]["securityContext"]["runAsUser"].as_u64();
-    own.or(spec["securityContext"]["runAsUser"].as_u64()).filter(|user| *user > 0)
 }

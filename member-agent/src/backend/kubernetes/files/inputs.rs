@@ -1,0 +1,120 @@
+//! The folders that a Pod waits for, and the places of those that the agent reads.
+
+use std::path::{Path, PathBuf};
+
+use muster_files::live::LocalFolder;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{CHECKPOINT, FILES_PATH, OUTPUT, OUTPUT_PATH, WORKDIR, WORKDIR_PATH};
+use crate::backend::kubernetes::datasets;
+use crate::backend::{PodSpec, Restore, TreeName};
+use crate::file_tree;
+
+/// A folder that is copied into a Pod.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(in super::super) struct FolderCopy {
+    pub(in super::super) source: Source,
+    /// The folder's name within the volume.
+    pub(in super::super) name: String,
+    /// The path in the user's containers.
+    pub(super) path: String,
+    /// Whether its users may differ from the helper's, so that all need the owner's permissions.
+    pub(in super::super) is_shared: bool,
+}
+
+/// The origin of a folder. Marks of older agents have only paths.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub(in super::super) enum Source {
+    /// A folder of the agent.
+    Cached(PathBuf),
+    /// A tree that the Pod fetches.
+    Stored(TreeName),
+    Empty,
+}
+
+impl FolderCopy {
+    /// Returns the space that the folder needs on the Node. It blocks.
+    pub(in super::super) fn bytes(&self) -> u64 {
+        match &self.source {
+            Source::Cached(folder) => file_tree::disk_bytes(folder),
+            Source::Stored(tree) => tree.bytes,
+            Source::Empty => 0,
+        }
+    }
+
+    /// Returns the folder's final place within the volume. A checkpoint folder in the working folder is no mount, so
+    /// that the program can replace it, and rename files into it.
+    pub(in super::super) fn place(&self) -> PathBuf {
+        match Path::new(&self.path).strip_prefix(WORKDIR_PATH) {
+            Ok(inner) if self.name == CHECKPOINT => Path::new(WORKDIR).join(inner),
+            _ => PathBuf::from(&self.name),
+        }
+    }
+}
+
+/// Returns the folders to copy into a pod, in order. Datasets are among them unless a volume provides them.
+pub(in super::super) fn copies(pod: &PodSpec, dataset_volume: Option<&Value>) -> Vec<FolderCopy> {
+    let is_shared = program_user(&pod.template["spec"]).is_none();
+    let mut copies = Vec::new();
+    if let Some(folder) = pod.files.as_ref().and_then(|files| files.workdir.clone()) {
+        copies.push(FolderCopy {
+            source: Source::Cached(folder),
+            name: WORKDIR.to_owned(),
+            path: WORKDIR_PATH.to_owned(),
+            is_shared,
+        });
+    }
+    if let Some(checkpoint) = pod.checkpoint() {
+        let source = match &checkpoint.restore {
+            Some(Restore::Tree(tree)) => Source::Stored(tree.clone()),
+            _ => Source::Empty,
+        };
+        let path = Path::new(WORKDIR_PATH).join(&checkpoint.path).to_string_lossy().into_owned();
+        copies.push(FolderCopy { source, name: CHECKPOINT.to_owned(), path, is_shared });
+    }
+    if dataset_volume.is_none() {
+        for (number, data) in pod.data.iter().enumerate() {
+            let source = match data.direct {
+                Some(direct) => {
+                    Source::Stored(TreeName { name: direct.digest.to_string(), bytes: direct.bytes })
+                }
+                None => Source::Cached(data.files.clone()),
+            };
+            copies.push(FolderCopy {
+                source,
+                name: format!("dataset-{number}"),
+                path: datasets::path(data),
+                is_shared: true,
+            });
+        }
+    }
+    copies
+}
+
+/// Returns the folder into which a helper fetches a tree.
+pub(in super::super) fn staging(name: &str) -> PathBuf {
+    Path::new(FILES_PATH).join(staging_name(name))
+}
+
+pub(super) fn staging_name(name: &str) -> String {
+    format!("{name}.fetched")
+}
+
+/// Returns a Pod's checkpoint folder, as its keeper finds it.
+pub(in super::super) fn checkpoint_folder(copies: &[FolderCopy]) -> Option<LocalFolder> {
+    let copy = copies.iter().find(|copy| copy.name == CHECKPOINT)?;
+    Some(LocalFolder { base: FILES_PATH.into(), path: copy.place(), seen_as: PathBuf::from(&copy.path) })
+}
+
+/// Returns a Pod's folder for outputs, as its keeper finds it.
+pub(in super::super) fn outputs_folder() -> LocalFolder {
+    LocalFolder { base: FILES_PATH.into(), path: OUTPUT.into(), seen_as: OUTPUT_PATH.into() }
+}
+
+/// Returns the first container's user, if the template names one other than root.
+pub(super) fn program_user(spec: &Value) -> Option<u64> {
+    let own = spec["containers"][0]["securityContext"]["runAsUser"].as_u64();
+    own.or(spec["securityContext"]["runAsUser"].as_u64()).filter(|user| *user > 0)
+}

@@ -1,0 +1,109 @@
+//! Joins the folders of a gang's pods as if they had shared one disk. Pure.
+//!
+//! Each pod began with a copy of the whole checkpoint. A file that a pod wrote replaces the other pods' old copies, and
+//! a restored file is gone once any pod has deleted it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use muster_files::live::{Listed, Listing};
+use muster_files::{Content, Entry};
+
+/// The entries of a checkpoint, by name.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Contents(BTreeMap<PathBuf, Entry>);
+
+/// One entry of the merged folder.
+#[derive(Clone, Debug)]
+pub(super) struct Held {
+    /// The position of the pod whose copy counts.
+    pub pod: usize,
+    pub listed: Listed,
+    /// The sum of the versions of all pods' copies.
+    pub versions: u64,
+    /// Whether several pods wrote a file of this name.
+    pub is_contested: bool,
+    /// Whether the pod wrote it, and did not only restore it.
+    pub is_written: bool,
+}
+
+impl Contents {
+    pub fn of(entries: impl IntoIterator<Item = Entry>) -> Contents {
+        Contents(entries.into_iter().map(|entry| (entry.name.clone(), entry)).collect())
+    }
+
+    pub fn entries(&self) -> impl Iterator<Item = &Entry> {
+        self.0.values()
+    }
+
+    pub fn has_name(&self, name: &Path) -> bool {
+        self.0.contains_key(name)
+    }
+
+    /// Whether it has this version of an entry. Modes do not count, because a restore may widen them.
+    pub fn has(&self, entry: &Entry) -> bool {
+        self.0.get(&entry.name).is_some_and(|known| is_same(known, entry))
+    }
+}
+
+/// Merges each pod's listing, given what that pod restored. The result is sorted by name.
+pub(super) fn merge(pods: &[(&Listing, &Contents)]) -> Vec<Held> {
+    let mut all: BTreeMap<&Path, Held> = BTreeMap::new();
+    let mut deleted = BTreeSet::new();
+    for (pod, (listing, restored)) in pods.iter().enumerate() {
+        for listed in &listing.entries {
+            let versions = listed.version.unwrap_or_default();
+            let is_written = !restored.has(&listed.entry);
+            let held = Held { pod, listed: listed.clone(), versions, is_contested: false, is_written };
+            match all.get_mut(listed.entry.name.as_path()) {
+                Some(known) => known.meet(held),
+                None => drop(all.insert(&listed.entry.name, held)),
+            }
+        }
+        let names = restored.entries().map(|entry| entry.name.as_path());
+        deleted.extend(names.filter(|name| {
+            listing.entries.binary_search_by(|it| it.entry.name.as_path().cmp(name)).is_err()
+        }));
+    }
+    if !deleted.is_empty() {
+        for (name, _) in all.iter().filter(|(_, held)| held.is_written) {
+            name.ancestors().for_each(|needed| _ = deleted.remove(needed));
+        }
+    }
+    // One pod may have a file where another has a folder. The entries below the loser go with it.
+    let mut folders = BTreeSet::from([Path::new("")]);
+    all.retain(|name, held| {
+        let is_kept = !deleted.contains(name) && name.parent().is_some_and(|parent| folders.contains(parent));
+        if is_kept && held.is_folder() {
+            folders.insert(name);
+        }
+        is_kept
+    });
+    all.into_values().collect()
+}
+
+impl Held {
+    pub fn entry(&self) -> &Entry {
+        &self.listed.entry
+    }
+
+    pub fn is_folder(&self) -> bool {
+        self.entry().content == Content::Folder
+    }
+
+    /// Takes another pod's copy if it was written later.
+    fn meet(&mut self, other: Held) {
+        let versions = self.versions.wrapping_add(other.versions);
+        let differs = self.is_written && other.is_written && !is_same(self.entry(), other.entry());
+        let is_contested = self.is_contested || differs;
+        if (other.is_written, other.entry().modified()) > (self.is_written, self.entry().modified()) {
+            *self = other;
+        }
+        self.versions = versions;
+        self.is_contested = is_contested;
+    }
+}
+
+fn is_same(one: &Entry, other: &Entry) -> bool {
+    one.content == other.content && (one.content == Content::Folder || one.modified() == other.modified())
+}

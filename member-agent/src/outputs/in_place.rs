@@ -1,0 +1,113 @@
+//! Stores large outputs straight from their Pod, which keeps them until then.
+
+use std::fs::DirBuilder;
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::Path;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use muster_api::files::UploadRequest;
+use muster_files::Error;
+use muster_files::live::{Draft, Folder, Listing, runs, upload_bytes};
+use tokio::time::Instant;
+
+use super::draft;
+use super::upload::{Upload, free_log_name, special_files};
+use crate::backend::{COLLECTED_BYTES_MAX, PodFolder};
+use crate::file_tree::blocking;
+
+/// Smaller outputs go to the agent's disk, which frees the Pod's GPUs also while the store is away.
+const LARGE_BYTES: u64 = 16 << 20;
+/// The time for which requests may keep failing within one try.
+const PATIENCE: Duration = Duration::from_secs(30);
+const RETRY_PAUSE: Duration = Duration::from_secs(5);
+/// How long a Pod keeps outputs that neither the store nor the agent has room for.
+const KEEP: Duration = Duration::from_secs(3600);
+
+impl Upload {
+    /// Returns whether the outputs are stored. If not, the backend brings them to the agent.
+    pub(super) async fn store_in_place(&self, warn: impl FnOnce(String)) -> bool {
+        let mut warn = Some(warn);
+        let mut bytes = 0;
+        let mut failing_since = Instant::now();
+        while !draft::exists(&self.folder) {
+            let error = match self.list().await {
+                Ok((folder, listing)) => {
+                    bytes = listing.entries.iter().map(|listed| listed.entry.bytes()).sum();
+                    if bytes < LARGE_BYTES {
+                        return false;
+                    }
+                    let Err(error) = Box::pin(self.send_listed(&*folder, listing)).await else { continue };
+                    error
+                }
+                Err(error) => error,
+            };
+            tracing::info!(pod = %self.pod, %error, "the outputs were not stored from the Pod");
+            if warn.is_some() || !self.uploads.is_in_contact.load(Ordering::Relaxed) {
+                failing_since = Instant::now();
+            }
+            if bytes == 0 || self.has_room_for(bytes) || failing_since.elapsed() > KEEP {
+                return false;
+            }
+            if let Some(warn) = warn.take() {
+                warn(format!(
+                    "the outputs of pod {} are not stored: {error}; the Pod keeps them for one hour",
+                    self.origin.pod
+                ));
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+        true
+    }
+
+    async fn list(&self) -> Result<(Box<dyn Folder>, Listing), Error> {
+        let opened = self.uploads.backend.open_folder(self.pod.clone(), PodFolder::Outputs).await;
+        let folder = opened.map_err(|error| Error::Unavailable(error.to_string()))?;
+        let listing = folder.list().await?;
+        Ok((folder, listing))
+    }
+
+    /// The commit comes before the Pod's end, so that the store holds the packs however long the agent is away.
+    async fn send_listed(&self, folder: &dyn Folder, listing: Listing) -> Result<(), Error> {
+        let entries: Vec<_> = listing.entries.iter().map(|listed| listed.entry.clone()).collect();
+        let log = free_log_name(|name| entries.iter().any(|entry| entry.name == Path::new(name)));
+        let left_out = special_files(&listing.left_out).unwrap_or_default();
+        // No run may span the place of the log.
+        let sides = listing.entries.into_iter().map(|listed| (*listed.entry.name < *Path::new(&log), listed));
+        let runs: Vec<_> = runs(sides).into_iter().map(|(_, run)| run).collect();
+        let output = Some(self.origin_with(log.clone(), left_out.clone()));
+        let request =
+            UploadRequest { bytes: upload_bytes(&entries, runs.len()), output, ..UploadRequest::default() };
+        let _turn = self.uploads.turns.acquire().await;
+        let upload = self.uploads.store.client_within(&self.namespace, PATIENCE).open(request).await?;
+        let sent = folder.send(runs, &upload).await.and_then(|sent| {
+            sent.into_iter().collect::<Option<Vec<_>>>().ok_or_else(|| Error::FileChanged("an output".into()))
+        });
+        let draft = match sent {
+            Ok(packs) => Draft { entries, packs: packs.concat() },
+            Err(error) => {
+                upload.abort().await;
+                return Err(error);
+            }
+        };
+        upload.finish(draft.entries.clone(), draft.packs.clone()).await?;
+        self.note(draft, &log, left_out)
+            .await
+            .map_err(|cause| Error::File { path: self.folder.clone(), cause })
+    }
+
+    async fn note(&self, draft: Draft, log: &str, left_out: String) -> io::Result<()> {
+        DirBuilder::new().recursive(true).mode(0o700).create(&self.folder)?;
+        self.note_log_name(log)?;
+        let folder = self.folder.clone();
+        blocking(move || draft::write(&folder, &draft, &left_out)).await
+    }
+
+    /// Other pods may end at the same time, so the outputs may take half of the free space.
+    fn has_room_for(&self, bytes: u64) -> bool {
+        let disk = self.folder.ancestors().find_map(|folder| nix::sys::statvfs::statvfs(folder).ok());
+        let free = disk.map_or(0, |disk| disk.blocks_available().saturating_mul(disk.fragment_size()));
+        bytes <= free.min(COLLECTED_BYTES_MAX) / 2
+    }
+}
