@@ -130,6 +130,10 @@ fn table(answer: &CostReport, wide: bool, paint: Paint) -> String {
             cells.extend([harmless(&row.lost_gpu_hours), dollars(&harmless(&row.open_total))]);
         }
         cells.push(if is_measured(row) { dollars(&harmless(&row.idle)) } else { "-".to_owned() });
+        if wide {
+            let share = row.useful_share.as_ref().and_then(|share| share.parse::<f64>().ok());
+            cells.push(share.map_or_else(|| "-".to_owned(), |share| format!("{:.1}%", share * 100.0)));
+        }
         cells
     };
     let rows: Vec<_> = answer.rows.iter().map(row).collect();
@@ -138,6 +142,7 @@ fn table(answer: &CostReport, wide: bool, paint: Paint) -> String {
     let more = LINES.map(|(_, title)| title).into_iter().chain(["LOST GPU H", "OF IT OPEN"]);
     header.extend(wide.then_some(more).into_iter().flatten());
     header.push("IDLE");
+    header.extend(wide.then_some("USEFUL"));
     let mut out = grid(&header, &rows);
     // A job with two labels counts under both, so a total would be meaningless.
     if answer.by != "label" {
@@ -170,7 +175,7 @@ mod tests {
     fn costs_in_a_table() {
         let answer = sample(
             json!({"by": "label:team", "since": "2026-10-22T00:00:00Z", "until": "2026-11-01T00:00:00Z", "total": "15.500001", "idle": "4.20", "rows": [
-            {"name": "vision", "runs": 3, "open": 1, "gpuHours": "12.500", "lostGpuHours": "0.000", "booked": "12.00", "openTotal": "3.00",
+            {"name": "vision", "runs": 3, "open": 1, "gpuHours": "12.500", "lostGpuHours": "0.000", "usefulShare": "1.000", "booked": "12.00", "openTotal": "3.00",
              "total": "15.00", "measuredGpuHours": "12.000", "idle": "4.20", "lines": {"compute": "14.00", "egress": "1.00"}},
             {"name": "", "runs": 1, "open": 0, "gpuHours": "0.100", "lostGpuHours": "0.100", "booked": "0.500001", "openTotal": "0.00",
              "total": "0.500001", "lines": {"compute": "0.500001"}}],
@@ -187,9 +192,9 @@ mod tests {
         "#]]
         .assert_eq(&table(&answer, false, Paint::default()));
         expect![[r#"
-            TEAM     RUNS   OPEN   GPU HOURS   COST     COMPUTE   EGRESS   WASTE   TRANSFER   QUEUE   LOST GPU H   OF IT OPEN   IDLE
-            vision   3      1      12.500      $15.00   $14.00    $1.00    -       -          -       0.000        $3.00        $4.20
-            <none>   1      0      0.100       $0.50    $0.50     -        -       -          -       0.100        $0.00        -
+            TEAM     RUNS   OPEN   GPU HOURS   COST     COMPUTE   EGRESS   WASTE   TRANSFER   QUEUE   LOST GPU H   OF IT OPEN   IDLE    USEFUL
+            vision   3      1      12.500      $15.00   $14.00    $1.00    -       -          -       0.000        $3.00        $4.20   100.0%
+            <none>   1      0      0.100       $0.50    $0.50     -        -       -          -       0.100        $0.00        -       -
         "#]]
         .assert_eq(&table(&answer, true, Paint::default()).lines().take(3).map(|l| format!("{l}\n")).collect::<String>());
     }

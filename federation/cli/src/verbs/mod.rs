@@ -70,6 +70,7 @@ pub(crate) mod screen;
 mod secrets;
 mod server_table;
 mod services;
+mod setbacks;
 mod standing;
 mod status;
 mod store;

@@ -1,5 +1,6 @@
 //! `muster run`: submits a command as a Job, prints its log, fetches its outputs and returns its exit code.
 
+mod checkpoints;
 pub mod gpus;
 mod headings;
 mod indexes;
@@ -46,6 +47,7 @@ const EXAMPLES: &str = "\
 Examples:
   muster run --gpus A100:8 --image train:1 --workdir . --output results -- python train.py
   muster run --nodes 2 --gpus 8 --image train:1 --workdir . -- torchrun train.py
+  muster run --spot --workdir . --checkpoint-dir checkpoints -- python train.py
   muster run --array 200 -- sh -c 'echo shard $JOB_COMPLETION_INDEX'
   muster run --sweep lr=0.1,0.01 --sweep seed=1..5 -- sh -c 'echo $lr $seed'
   muster run -it --workdir .
@@ -97,6 +99,9 @@ pub async fn run(mut args: RunArgs) -> anyhow::Result<Exit> {
     let facts = args.job.pod.options.ask(&api, &args.job.pod.gpus).await?;
     let mut manifest = args.manifest(&facts)?;
     limits::add(&api, &mut manifest).await;
+    if let Some(warning) = args.job.checkpoint_warning() {
+        warn(&format!("muster: warning: {warning}"));
+    }
     if args.plan {
         return plan::show(&api, vec![manifest], None).await;
     }

@@ -148,6 +148,7 @@ fn row(item: &StoreItem) -> Vec<String> {
         ItemKind::Folder => "folder",
         ItemKind::Copy => "copy",
         ItemKind::Upload => "upload",
+        ItemKind::Checkpoint => "checkpoint",
         ItemKind::Other => "other",
     };
     vec![
@@ -186,7 +187,7 @@ mod tests {
                 "expires": "2027-01-29T10:00:00Z", "removal": [files]},
             {"id": "cc", "kind": "folder", "owners": ["job/a", "job/b", "job/c", "job/d"], "bytes": 900},
             {"id": "dd", "kind": "folder", "bytes": 900, "expires": "2027-01-06T10:00:00Z", "removal": [files]},
-            {"id": "ee", "kind": "checkpoint"},
+            {"id": "ee", "kind": "of-a-newer-hub"},
         ]);
         sample(json!({"quotaBytes": 20_u64 << 30, "usedBytes": 3 << 20, "items": items, "omitted": 7}))
     }

@@ -82,7 +82,14 @@ impl TrackedJob {
             Outcome::Complete => Ok(()),
             Outcome::Failed(message) => {
                 let explanation = self.explanation().await.filter(|it| it.phase == JobPhase::Failed);
-                let cause = explanation.map_or_else(|| message.clone(), |it| harmless(&it.summary));
+                let mut cause =
+                    explanation.as_ref().map_or_else(|| message.clone(), |it| harmless(&it.summary));
+                if let Some(failed) = explanation.and_then(|it| it.first_failure) {
+                    cause.push('\n');
+                    cause.push_str(
+                        &super::setbacks::first_failure(&self.api, &self.name.namespace, &failed).await,
+                    );
+                }
                 Err(Failure::negative(format!("job {name} failed: {cause}")))
             }
             Outcome::Deleted => {

@@ -59,10 +59,14 @@ pub async fn show_progress(job: &mut TrackedJob) -> Result<Outcome, Failure> {
     let style = ProgressStyle::with_template("{bar:20} {prefix}\n{wide_msg}").expect("a constant template");
     let bar = ProgressBar::no_length().with_style(style);
     let mut explanation = Explanation::default();
+    let mut told = super::setbacks::Told::default();
     let (mut printed, mut next_line) = (None, Instant::now());
     loop {
         let outcome = job.refresh().await?;
         explanation = job.explanation().await.unwrap_or(explanation);
+        for line in told.news(&explanation) {
+            bar.suspend(|| warn(&line));
+        }
         let progress = Progress::of(&job.object, &explanation);
         if let Some(outcome) = outcome {
             bar.finish_and_clear();
@@ -70,7 +74,8 @@ pub async fn show_progress(job: &mut TrackedJob) -> Result<Outcome, Failure> {
             return Ok(outcome);
         }
         let (headline, details) = (progress.headline(jiff::Timestamp::now()), progress.details());
-        let state = Some((progress.pods, explanation.phase.clone()));
+        let written = explanation.checkpoints.as_ref().and_then(|status| status.written.clone());
+        let state = Some((progress.pods, explanation.phase.clone(), written));
         if bar.is_hidden() && Instant::now() >= next_line && printed != state {
             warn(format!("{headline}; {details}").trim_end_matches("; "));
             printed = state;

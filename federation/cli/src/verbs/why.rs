@@ -9,7 +9,7 @@ use super::hub::HubArgs;
 use super::output::DataFormat;
 use super::pick::{JobName, WorkKind};
 use super::screen::{self, Paint, Tone, harmless};
-use super::{estimate, standing};
+use super::{estimate, setbacks, standing};
 use crate::exit::{Exit, Failure};
 
 /// Arguments of `muster why`.
@@ -38,6 +38,9 @@ pub async fn run(args: WhyArgs) -> anyhow::Result<Exit> {
         None => render(&answer, Paint::stdout()),
     };
     screen::print(&text)?;
+    if let (None, Some(failed)) = (args.output, &answer.first_failure) {
+        screen::print(&format!("\n{}\n", setbacks::first_failure(&api, &job.namespace, failed).await))?;
+    }
     Ok(Exit::Done)
 }
 
@@ -61,36 +64,12 @@ fn render(answer: &Explanation, paint: Paint) -> String {
     let name = paint.tone(Tone::Strong, &harmless(&answer.job));
     let mut out =
         format!("{name}: {}: {}\n", paint.word(&harmless(answer.phase.as_str())), harmless(&answer.summary));
-    let mut facts = standing::facts(answer.queue.as_ref());
-    facts.extend(answer.evicted.as_deref().map(|cause| ("Evicted", harmless(cause))));
-    if let Some(position) = answer.position {
-        let ahead = match position {
-            0 | 1 => "next in the queue".to_owned(),
-            2 => "2, one job is ahead".to_owned(),
-            n => format!("{n}, {} jobs are ahead", n - 1),
-        };
-        facts.push(("Position", ahead));
-    }
-    facts.extend(estimate::facts(answer.estimate.as_ref()));
-    if let Some(limit) = &answer.limit {
-        facts.push(("Limit", harmless(limit)));
-    }
-    if let Some(fix) = &answer.smallest_fix {
-        facts.push(("Smallest fix", paint.tone(Tone::Warn, &harmless(fix))));
-    }
-    if let Some(warning) = &answer.warning {
-        facts.push(("Warning", paint.tone(Tone::Warn, &harmless(warning))));
-    }
-    if let Some(game_day) = &answer.game_day {
-        facts.push(("Fault", harmless(game_day)));
-    }
-    if let Some(idle) = &answer.idle {
-        facts.push(("Idle", paint.tone(Tone::Warn, &harmless(idle))));
-    }
+    let facts = facts(answer, paint);
     if !facts.is_empty() {
         out.push_str(&format!("\n{}", pairs(&facts)));
     }
     out.push_str(&standing::holders(answer.queue.as_ref()));
+    out.extend(answer.checkpoints.iter().map(setbacks::interruptions));
     // Only the clusters of a spread job have a note; the summary names the cluster of any other job.
     let rows: Vec<_> = answer.clusters.iter().filter_map(cluster_row).collect();
     if !rows.is_empty() {
@@ -109,6 +88,39 @@ fn render(answer: &Explanation, paint: Paint) -> String {
         out.push_str(&format!("\n{}", grid(&["CLUSTER", "PODS", "LAYER", "EVIDENCE"], &rows)));
     }
     out
+}
+
+fn facts(answer: &Explanation, paint: Paint) -> Vec<(&'static str, String)> {
+    let mut facts = standing::facts(answer.queue.as_ref());
+    facts.extend(answer.evicted.as_deref().map(|cause| ("Evicted", harmless(cause))));
+    if let Some(position) = answer.position {
+        let ahead = match position {
+            0 | 1 => "next in the queue".to_owned(),
+            2 => "2, one job is ahead".to_owned(),
+            n => format!("{n}, {} jobs are ahead", n - 1),
+        };
+        facts.push(("Position", ahead));
+    }
+    facts.extend(estimate::facts(answer.estimate.as_ref()));
+    if let Some(limit) = &answer.limit {
+        facts.push(("Limit", harmless(limit)));
+    }
+    if let Some(fix) = &answer.smallest_fix {
+        facts.push(("Smallest fix", paint.tone(Tone::Warn, &harmless(fix))));
+    }
+    if let Some(status) = &answer.checkpoints {
+        facts.push(("Checkpoint", harmless(&status.summary)));
+    }
+    for warning in answer.checkpoints.iter().flat_map(|status| &status.warning).chain(&answer.warning) {
+        facts.push(("Warning", paint.tone(Tone::Warn, &harmless(warning))));
+    }
+    if let Some(game_day) = &answer.game_day {
+        facts.push(("Fault", harmless(game_day)));
+    }
+    if let Some(idle) = &answer.idle {
+        facts.push(("Idle", paint.tone(Tone::Warn, &harmless(idle))));
+    }
+    facts
 }
 
 fn cluster_row(pods: &ClusterPods) -> Option<Vec<String>> {

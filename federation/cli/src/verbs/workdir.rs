@@ -35,6 +35,10 @@ impl WritePacks for Nowhere {
 /// Fails if the object depends on its files, and the hub would ignore them.
 pub async fn check_hub(api: &Api, object: &Value) -> Result<(), Failure> {
     let annotations = annotations_pointer(object).and_then(|pointer| object.pointer(pointer));
+    if annotations.is_some_and(|annotations| annotations[muster_model::CheckpointDir::ANNOTATION].is_string())
+    {
+        return files::require_route(api, routes::CHECKPOINTS.path, "checkpoint folders").await;
+    }
     if annotations.is_some_and(|annotations| annotations[ModelUse::ANNOTATION].is_string()) {
         return files::require_route(api, routes::MODELS.path, "models").await;
     }

@@ -4,3 +4,4 @@ pub const RESOURCES: &str = "Resources";
 pub const FILES: &str = "Code, data and results";
 pub const PLACE: &str = "Where and when";
 pub const PODS: &str = "Several pods";
+pub const CHECKPOINTS: &str = "Checkpoints";

@@ -123,6 +123,11 @@ impl JobArgs {
                 return Err(Failure::usage(format!("{name} is set twice by --env or --sweep; remove one")));
             }
         }
+        if self.pod.options.checkpoints.checkpoint_dir.is_some() && self.runs_checkpoint_command() {
+            return Err(Failure::usage(
+                "--checkpoint-dir restores the folder itself; remove `muster checkpoint` from the command",
+            ));
+        }
         if self.pod.workdir.as_deref() == Some("") {
             return Err(Failure::usage("--workdir: the path is empty; write . for this folder"));
         }
@@ -136,6 +141,9 @@ impl JobArgs {
         spec["template"] = json!({"spec": {"restartPolicy": "Never", "containers": [self.container()?]}});
         if let Some(time) = self.pod.options.time {
             spec["template"]["spec"]["activeDeadlineSeconds"] = json!(time.as_secs());
+        }
+        if let Some(grace) = self.pod.options.checkpoints.grace {
+            spec["template"]["spec"]["terminationGracePeriodSeconds"] = json!(grace.as_secs());
         }
         if facts.is_restricted {
             restrict(&mut spec["template"]["spec"]);
@@ -177,6 +185,24 @@ impl JobArgs {
         Some(format!(
             "{file} is a local file, but the job starts in a copy of {workdir}; write the path from there"
         ))
+    }
+
+    /// Returns a warning if the flags suggest that an interruption would lose more than the user expects.
+    pub fn checkpoint_warning(&self) -> Option<String> {
+        let options = &self.pod.options;
+        if options.checkpoints.checkpoint_dir.is_some() || self.runs_checkpoint_command() {
+            return None;
+        }
+        if options.checkpoint_every.is_some() {
+            return Some("--checkpoint-every alone stores nothing unless the program does; --checkpoint-dir DIR stores its folder".to_owned());
+        }
+        let gpus = self.pod.gpus.count.saturating_mul(self.nodes.unwrap_or(1));
+        matches!(options.spot.as_deref(), Some("require" | "prefer"))
+            .then(|| super::checkpoints::spot_advice(options.time, gpus))
+    }
+
+    fn runs_checkpoint_command(&self) -> bool {
+        self.command.join(" ").contains("muster checkpoint ")
     }
 
     /// Returns the size of an array or sweep.
@@ -229,7 +255,7 @@ impl JobArgs {
             (JobFiles::WORKDIR_ANNOTATION, self.pod.workdir.clone()),
             (JobFiles::SETUP_ANNOTATION, if self.stdin { None } else { self.pod.setup.clone() }),
         ];
-        for (annotation, value) in annotations {
+        for (annotation, value) in annotations.into_iter().chain(self.pod.options.checkpoints.annotations()) {
             if let Some(value) = value {
                 metadata["annotations"][annotation] = json!(value);
             }

@@ -10,7 +10,7 @@ use muster_model::MicroUsd;
 use serde_json::{Map, Value, json};
 
 use super::gpus::Gpus;
-use super::headings::{FILES, PLACE};
+use super::headings::{CHECKPOINTS, FILES, PLACE};
 use crate::client::Api;
 use crate::exit::Failure;
 use crate::verbs::logs::parse_duration;
@@ -34,7 +34,7 @@ pub struct OptionArgs {
     /// Use of spot machines; without a value, require [default: prefer]
     #[arg(long, value_name = "USE", num_args = 0..=1, default_missing_value = "require")]
     #[arg(value_parser = ["never", "prefer", "require"], help_heading = PLACE)]
-    spot: Option<String>,
+    pub spot: Option<String>,
     /// Highest price of all pods together, in USD per hour
     #[arg(long, value_name = "USD", value_parser = amount, help_heading = PLACE)]
     max_hourly_cost: Option<String>,
@@ -44,12 +44,14 @@ pub struct OptionArgs {
     /// Time by which the job must be done, such as 2030-01-31T08:00:00Z, or 18h from now
     #[arg(long, value_name = "TIME", value_parser = deadline, help_heading = PLACE)]
     deadline: Option<Timestamp>,
-    /// Time between two checkpoints of the program, such as 10m
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration, help_heading = FILES)]
-    checkpoint_every: Option<Duration>,
-    /// Bucket or shared folder for checkpoints [default: the namespace's muster.sh/checkpoint-path]
-    #[arg(long, value_name = "URL", requires = "checkpoint_every", help_heading = FILES)]
+    /// Time between two checkpoints, such as 10m [default with --checkpoint-dir: 5m]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, help_heading = CHECKPOINTS)]
+    pub checkpoint_every: Option<Duration>,
+    /// Bucket or shared folder for `muster checkpoint` [default: the namespace's muster.sh/checkpoint-path]
+    #[arg(long, value_name = "URL", requires = "checkpoint_every", help_heading = CHECKPOINTS)]
     checkpoint_path: Option<String>,
+    #[command(flatten)]
+    pub checkpoints: super::checkpoints::CheckpointArgs,
 }
 
 /// Facts from the hub that the manifest depends on. A dry run uses the defaults.
@@ -82,7 +84,8 @@ impl OptionArgs {
         }
         let path = format!("/api/v1/namespaces/{}", escape(&api.namespace));
         let reply = api.request(Method::GET, &path, None).await?;
-        let needs_default = self.checkpoint_every.is_some() && self.checkpoint_path.is_none();
+        let has_place = self.checkpoint_path.is_some() || self.checkpoints.checkpoint_dir.is_some();
+        let needs_default = self.checkpoint_every.is_some() && !has_place;
         let namespace = match reply.json() {
             Ok(namespace) => namespace,
             Err(failure) if needs_default => return Err(failure.about("default of --checkpoint-path")),
@@ -130,10 +133,14 @@ impl OptionArgs {
 
     fn checkpoint(&self, facts: &HubFacts) -> Result<Option<Value>, Failure> {
         let Some(interval) = self.checkpoint_every else { return Ok(None) };
+        if self.checkpoints.checkpoint_dir.is_some() {
+            return Ok(Some(json!({"interval": duration(interval)})));
+        }
         let Some(path) = self.checkpoint_path.as_ref().or(facts.checkpoint_path.as_ref()) else {
             return Err(Failure::usage(format!(
-                "--checkpoint-every: no place for the checkpoints; add --checkpoint-path, or annotate the namespace \
-                 with {CHECKPOINT_PATH}, which --dry-run does not read"
+                "--checkpoint-every: no place for the checkpoints; add --checkpoint-dir with the folder in which the \
+                 program saves. For `muster checkpoint`, add --checkpoint-path, or annotate the namespace with \
+                 {CHECKPOINT_PATH}, which --dry-run does not read"
             )));
         };
         Ok(Some(json!({"interval": duration(interval), "path": path})))

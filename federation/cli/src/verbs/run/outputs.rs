@@ -1,5 +1,6 @@
 //! `muster outputs`: fetches, lists or removes the stored outputs of a job's pods.
 
+mod checkpoint;
 mod warnings;
 
 use std::cmp::Reverse;
@@ -41,6 +42,9 @@ pub struct OutputsArgs {
     /// Take the outputs of earlier pods, and of earlier jobs with this name, each into its own folder
     #[arg(long, conflicts_with_all = ["list", "output"])]
     earlier: bool,
+    /// Fetch the last checkpoint of --checkpoint-dir instead, also while the job runs
+    #[arg(long, conflicts_with_all = ["list", "output", "earlier", "remove"])]
+    checkpoint: bool,
     /// List the outputs instead of fetching them
     #[arg(long, conflicts_with_all = ["to", "remove"])]
     list: bool,
@@ -71,6 +75,11 @@ pub async fn run(args: OutputsArgs) -> anyhow::Result<Exit> {
         return Err(Failure::usage("write job/NAME or NAMESPACE/NAME").into());
     }
     api.namespace.clone_from(&name.namespace);
+    if args.checkpoint {
+        let folder = args.to.unwrap_or_else(|| format!("{}-checkpoint", name.name).into());
+        Box::pin(checkpoint::fetch(&api, &name, &folder)).await?;
+        return Ok(Exit::Done);
+    }
     files::require_store(&api).await?;
     let job = read_job(&api, &name).await?;
     if let Some(format) = args.output {

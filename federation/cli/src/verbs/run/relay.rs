@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use http::StatusCode;
 use http_body_util::BodyExt;
+use muster_api::words::JobPhase;
 use serde_json::Value;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -16,6 +17,7 @@ use crate::client::Api;
 use crate::exit::Failure;
 use crate::verbs::logs::{JobPod, LogPart, Prefixed, read_pods};
 use crate::verbs::screen::{print_bytes, warn};
+use crate::verbs::setbacks::Told;
 use crate::verbs::stream;
 use crate::verbs::tracked_job::{OUTAGE_MAX, Outcome, POLL, TrackedJob, is_transient};
 use crate::verbs::wait::progress::wait_reason;
@@ -41,10 +43,12 @@ pub async fn print_logs(job: &mut TrackedJob) -> Result<Outcome, Failure> {
     let (mut seen, mut streams) = (BTreeSet::new(), JoinSet::new());
     let mut wait = Wait::new();
     let mut ended_at = None;
+    let mut told = Told::default();
     let mut are_logs_whole = true;
     loop {
         let outcome = job.refresh().await?;
         let list = job.get(&part.pods_path(job.uid())).await?.json()?;
+        tell_setbacks(job, &mut told).await;
         let pods = read_pods(&list);
         for pod in pods.into_iter().filter(|pod| pod.has_started && seen.insert(pod.name.clone())) {
             let log = PodLog {
@@ -88,6 +92,14 @@ pub async fn print_logs(job: &mut TrackedJob) -> Result<Outcome, Failure> {
     }
 }
 
+async fn tell_setbacks(job: &TrackedJob, told: &mut Told) {
+    if job.object["metadata"]["annotations"][muster_model::CheckpointDir::ANNOTATION].is_string()
+        && let Some(explanation) = job.explanation().await
+    {
+        told.news(&explanation).iter().for_each(|line| warn(line));
+    }
+}
+
 /// Whether the list shows the end of every pod that the job's status counts.
 fn is_final(list: &Value, status: &Value) -> bool {
     [("Succeeded", "succeeded"), ("Failed", "failed")]
@@ -121,6 +133,9 @@ impl Wait {
             return;
         }
         let Some(explanation) = job.explanation().await else { return };
+        if matches!(explanation.phase, JobPhase::Complete | JobPhase::Failed) {
+            return;
+        }
         self.say(&wait_reason(&explanation));
         // The times change at each look, so only the first estimate of each kind is printed.
         let kind = explanation.estimate.as_ref().map(|estimate| estimate.start.is_some());

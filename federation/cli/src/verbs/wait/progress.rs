@@ -24,6 +24,8 @@ pub struct Progress {
     clusters: Vec<(String, PodCounts)>,
     /// The reason why no pods, or no further pods, run.
     reason: Option<String>,
+    /// The age of the last checkpoint.
+    checkpoint: Option<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -82,6 +84,10 @@ impl Progress {
             cost: (!explanation.cost.is_empty()).then(|| dollars(&explanation.cost)),
             clusters: explanation.clusters.iter().map(cluster).collect(),
             reason: (!reason.is_empty()).then_some(reason),
+            checkpoint: explanation
+                .checkpoints
+                .as_ref()
+                .map(|status| format!("checkpoint: {}", harmless(&status.summary))),
         }
     }
 
@@ -95,7 +101,7 @@ impl Progress {
 
     /// Running pods by cluster, and the reason why there are no more.
     pub fn details(&self) -> String {
-        joined([self.by_cluster(|pods| pods.running), self.reason.clone()])
+        joined([self.by_cluster(|pods| pods.running), self.checkpoint.clone(), self.reason.clone()])
     }
 
     /// Counts, cost and clusters of a job that has ended.

@@ -49,7 +49,7 @@ async function follow(url, signal, show) {
  * @param {string} url
  * @param {boolean} isActive Whether the pod may write more, so that a stream that ends is opened again.
  */
-function useTail(url, isActive) {
+export function useTail(url, isActive) {
   const [tail, setTail] = useState(/** @type {Tail} */ ({ text: '', status: 'connecting' }));
   const [connection, setConnection] = useState(0);
   const [isPassing, setPassing] = useState(false);

@@ -8,6 +8,7 @@ import { Estimate } from '../../parts/estimate.js';
 import { Message, Notice, Panel, loaded } from '../../parts/layout.js';
 import { jobLink, joined, memberLink, queueLink } from '../../parts/links.js';
 import { LeftOut, table } from '../../parts/table.js';
+import { FirstFailure, INTERRUPTIONS, checkpointAge } from './setbacks.js';
 
 /** @import * as api from 'api' */
 /** @import { Column } from '../../parts/table.js' */
@@ -62,7 +63,7 @@ export function Place({ job }) {
   // An archived job has no explanation, and a user may lack the right to one.
   if (polled.failure && !polled.failure.passing) return null;
   // A job that completed on one cluster has nothing left to explain. Its events say why it went there.
-  if (job.state === 'Complete' && (polled.data?.clusters.length ?? 0) <= 1) return null;
+  if (job.state === 'Complete' && !polled.data?.checkpoints && (polled.data?.clusters.length ?? 0) <= 1) return null;
   const position = polled.data?.position;
   const title = TITLES.get(job.state) ?? 'Placement';
   return html`<${Panel} title=${title} note=${position != null && `Position ${number(position)} in line`}>
@@ -73,7 +74,7 @@ export function Place({ job }) {
 /** @type {(why: api.Explanation, headline: string) => import('../../lib/html.js').Content} */
 function explanation(why, headline) {
   const problems = why.pods.map((pod) => `${counted(pod.pods, 'pod')} on ${pod.cluster} (${pod.layer}): ${pod.evidence}`);
-  const warnings = [why.gameDay, why.idle, why.warning, why.evicted, why.limit, ...problems].filter(Boolean);
+  const warnings = [why.checkpoints?.warning, why.gameDay, why.idle, why.warning, why.evicted, why.limit, ...problems].filter(Boolean);
   const hasMore = Boolean(why.smallestFix) || warnings.length > 0;
   const repeatsHeadline = hasMore && headline.includes(why.summary);
   return html`
@@ -81,8 +82,11 @@ function explanation(why, headline) {
       ${!repeatsHeadline && html`<p><${Message} text=${why.summary} /></p>`}
       ${why.estimate && html`<${Estimate} estimate=${why.estimate} />`}
       ${why.smallestFix && html`<p><strong>Smallest fix:</strong> <${Message} text=${why.smallestFix} /></p>`}
+      ${why.checkpoints && checkpointAge(why.checkpoints)}
       ${warnings.map((text) => html`<${Notice} text=${text} />`)}
+      ${why.firstFailure && html`<${FirstFailure} job=${why.job} failed=${why.firstFailure} />`}
     </div>
+    ${some(INTERRUPTIONS, why.checkpoints?.interruptions.toReversed())}
     ${some(SHORTAGES, why.queue?.missing)}
     ${some(HOLDERS, why.queue?.holders)}
     ${some(REASONS, [...Map.groupBy(why.reasons, (row) => row.reason)])}
