@@ -46,8 +46,13 @@ pub fn run(workspace: &Workspace, name: &str, arguments: &Arguments) -> anyhow::
         release_build(workspace, name)
     };
     let executable = built(build, name)?;
-    if name == "bench" && arguments.arguments.first().is_some_and(|name| name == "kube") {
-        return beside_clusters(workspace, &executable, arguments);
+    let clusters: &[&str] = match arguments.arguments.first().and_then(|first| first.to_str()) {
+        Some("kube") if name == "bench" => &["--peers", "--clusters", "3"],
+        Some("checkpoint") if name == "bench" => &["--no-add-ons", "--clusters", "1"],
+        _ => &[],
+    };
+    if !clusters.is_empty() {
+        return beside_clusters(workspace, clusters, &executable, arguments);
     }
     let error = command(&executable).args(&arguments.arguments).exec();
     Err(error).with_context(|| format!("cannot start {}", executable.display()))
@@ -71,10 +76,18 @@ fn with_other_build(workspace: &Workspace, given: &Arguments) -> anyhow::Result<
 }
 
 /// Runs a benchmark against real clusters, which the `kube` program creates.
-fn beside_clusters(workspace: &Workspace, bench: &Path, arguments: &Arguments) -> anyhow::Result<ExitCode> {
+fn beside_clusters(
+    workspace: &Workspace,
+    clusters: &[&str],
+    bench: &Path,
+    arguments: &Arguments,
+) -> anyhow::Result<ExitCode> {
     let kube = build_for_tests(workspace, "kube")?;
     let error = Command::new(&kube)
-        .args(["--peers", "--clusters", "3", "--"])
+        // The helpers in Pods must be the measured build too.
+        .env("MUSTER_EXE", bench.with_file_name("muster"))
+        .args(clusters)
+        .arg("--")
         .arg(bench)
         .args(&arguments.arguments)
         .exec();

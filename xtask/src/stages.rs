@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  build --+-- unit --- e2e --+-- cluster --- kube-1* --- bench    tests with deadlines
-//!  tools --+-- kubernetes ----+-- kube-2* --- manual*
+//!  tools --+-- kubernetes ----+-- kube-2* --- manual* --- training*
 //!          +-- add-ons* ------+
 //!          +-- check, mutants*, sim, ...                           use the time that these leave
 //!
@@ -28,17 +28,17 @@ pub struct Stage {
 /// The budget of the run of CI.
 pub const CI_MINUTES: u64 = 35;
 /// The budget of a run with `--full`.
-pub const FULL_MINUTES: u64 = 60;
+pub const FULL_MINUTES: u64 = 85;
 /// The stage that all runs need.
 pub const BUILD: &str = "build";
 /// The stages of `--quick`.
 pub const QUICK: [&str; 3] = ["tidy", BUILD, "unit"];
 /// The stages that only `--full` runs. Suites with large outside programs belong here.
-pub const FULL_ONLY: [&str; 5] = ["add-ons", "kube-1", "kube-2", "manual", "mutants"];
+pub const FULL_ONLY: [&str; 6] = ["add-ons", "kube-1", "kube-2", "manual", "training", "mutants"];
 
 /// Each stage with those that it follows, its niceness, its budget and its command.
 #[rustfmt::skip]
-pub static STAGES: [Stage; 22] = [
+pub static STAGES: [Stage; 23] = [
     stage("tidy",       &[],                      0,  2, "xtask tidy"),
     stage(BUILD,        &[],                      0, 18, "xtask build"),
     stage("tools",      &[],                      5, 20, TOOLS),
@@ -50,6 +50,7 @@ pub static STAGES: [Stage; 22] = [
     stage("kube-1",     &["cluster", "add-ons"],  0, 14, "kube -- nextest --profile kube-1"),
     stage("kube-2",     &["e2e", "add-ons"],      0, 16, "kube -- nextest --profile kube-2"),
     stage("manual",     &["kube-2"],              0,  4, "kube -- nextest --profile manual"),
+    stage("training",   &["manual"],              0, 25, "kube --no-add-ons --clusters 1 -- nextest --profile training"),
     stage("bench",      &["e2e", "kube-1"],       0,  2, "bench all --smoke"),
     stage("scripts",    &[BUILD],                15,  5, "xtask scripts"),
     stage("console",    &[],                      5,  5, "federation/console/run check"),
@@ -67,8 +68,9 @@ pub static STAGES: [Stage; 22] = [
 const TOOLS: &str = "e2e/kube/build --cache kubectl-1.34 kubectl-1.32 helm moto python-client sdks generator stern k9s clients ec2-metadata-mock kubectl-kueue seaweedfs";
 /// Installs the parts of real clusters.
 const KUBERNETES: &str = "e2e/kube/build --cache kube-apiserver kube-controller-manager kube-scheduler kubelet etcd coredns dra-driver";
-/// Installs the controllers that tests compare with, and Ray.
-const ADD_ONS: &str = "e2e/kube/build --cache jobset trainer training-operator lws kuberay kueue ray";
+/// Installs the controllers that tests compare with, Ray and PyTorch.
+const ADD_ONS: &str =
+    "e2e/kube/build --cache jobset trainer training-operator lws kuberay kueue ray training";
 
 const fn stage(
     name: &'static str,

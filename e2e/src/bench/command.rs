@@ -12,9 +12,9 @@ use super::openb::{Order, Seeds, Trace};
 use super::peer::PeerMissing;
 use super::report::{Report, Sample, Summary, Target};
 use super::{
-    admission, against, bulk, console, console_pages, create, disk, echo, failover, finished, idle,
-    idle_agent, kube, ledger, list, machine, memory, million, openb, placement, quota, replan, restart_all,
-    restore, scrape, serving, spot, spread, storm, submit, table, throughput, transfer,
+    admission, against, bulk, checkpoint, console, console_pages, create, disk, echo, failover, finished,
+    idle, idle_agent, kube, ledger, list, machine, memory, million, openb, placement, quota, replan,
+    restart_all, restore, scrape, serving, spot, spread, storm, submit, table, throughput, transfer,
 };
 
 /// Benchmarks Muster against comparable systems (peers).
@@ -116,6 +116,8 @@ enum Name {
     Kube,
     /// Files to and from an S3 server, beside rclone, and the hub while its store is saturated. Not part of `all`
     Transfer,
+    /// A checkpoint folder on both kinds of member, beside rclone. Not part of `all`
+    Checkpoint,
     /// Uploads before and during the background verification of packs
     Verify,
     /// Idle reclaim: its delay, healthy jobs that it spares, a replay of duty cycles, and the leader's CPU at 16,000 GPUs
@@ -172,6 +174,7 @@ impl Name {
             Name::Spot => bench("spot", spot::measure, spot::targets),
             Name::Kube => bench("kube", kube::measure, kube::targets),
             Name::Transfer => bench("transfer", transfer::measure, transfer::targets),
+            Name::Checkpoint => bench("checkpoint", checkpoint::measure, checkpoint::targets),
             Name::Verify => bench("verify", super::verify::measure, super::verify::targets),
             Name::Idle => bench("idle", idle::measure, idle::targets),
             Name::Scrape => bench("scrape", scrape::measure, scrape::targets),
@@ -184,7 +187,10 @@ impl Name {
             }
             Name::All => {
                 let all = Name::value_variants().iter().filter(|name| {
-                    !matches!(name, Name::All | Name::EchoServer | Name::Kube | Name::Transfer)
+                    !matches!(
+                        name,
+                        Name::All | Name::EchoServer | Name::Kube | Name::Transfer | Name::Checkpoint
+                    )
                 });
                 all.flat_map(|name| name.benches()).collect()
             }

@@ -22,13 +22,13 @@ const SMALL: &str = "10,000 files of 4 KiB";
 const LARGE: &str = "one file of 2 GiB";
 const EDIT: &str = "one-line edit";
 const SATURATED: &str = "saturated store";
-const UPLOAD: &str = "upload";
-const DOWNLOAD: &str = "download";
-const MEMORY: &str = "peak memory";
+pub(super) const UPLOAD: &str = "upload";
+pub(super) const DOWNLOAD: &str = "download";
+pub(super) const MEMORY: &str = "peak memory";
 const SENT: &str = "sent";
 const ELECTIONS: &str = "elections";
 const SUSPECTED: &str = "suspected members";
-const MIB: u64 = 1 << 20;
+pub(super) const MIB: u64 = 1 << 20;
 /// The clients that saturate the default store.
 const WRITERS: usize = 4;
 const REMOTE: &str = "s3:muster/files";
@@ -41,10 +41,10 @@ struct Usage {
 }
 
 /// The same files, first for Muster and then for rclone.
-struct Files {
-    case: &'static str,
-    folder: Folder,
-    bytes: u64,
+pub(super) struct Files {
+    pub case: &'static str,
+    pub folder: Folder,
+    pub bytes: u64,
 }
 
 /// Each program gets a new server, so that neither finds anything already there.
@@ -105,7 +105,7 @@ fn with_muster(files: &Files, rclone_program: &Path) -> anyhow::Result<Vec<Sampl
     Ok(samples)
 }
 
-fn with_rclone(files: &Files, program: &Path) -> anyhow::Result<Vec<Sample>> {
+pub(super) fn with_rclone(files: &Files, program: &Path) -> anyhow::Result<Vec<Sample>> {
     let server = Seaweed::start(Ipv4Addr::LOCALHOST.into())?;
     let mut up = rclone(program, &server);
     up.arg("copy").arg(files.folder.path()).arg(REMOTE);
@@ -152,14 +152,14 @@ impl Files {
     }
 }
 
-fn stored_bytes(mut rclone: Command) -> anyhow::Result<u64> {
+pub(super) fn stored_bytes(mut rclone: Command) -> anyhow::Result<u64> {
     let output = rclone.args(["size", "--json", REMOTE]).stderr(Stdio::inherit()).output()?;
     let size: Value = serde_json::from_slice(&output.stdout).context("rclone size")?;
     size["bytes"].as_u64().context("rclone size has no bytes")
 }
 
 /// Returns rclone with the remote `s3`, and no other setting.
-fn rclone(program: &Path, server: &Seaweed) -> Command {
+pub(super) fn rclone(program: &Path, server: &Seaweed) -> Command {
     let mut command = Command::new(program);
     command.env_clear().envs(server.variables()).env("RCLONE_CONFIG", "/dev/null");
     command.env("RCLONE_CONFIG_S3_TYPE", "s3").env("RCLONE_CONFIG_S3_PROVIDER", "SeaweedFS");
@@ -239,7 +239,7 @@ fn run(command: &mut Command) -> anyhow::Result<Usage> {
 }
 
 /// Writes files of random bytes, a hundred in each folder.
-fn write_files(folder: &Path, files: u64, bytes: u64) -> anyhow::Result<()> {
+pub(super) fn write_files(folder: &Path, files: u64, bytes: u64) -> anyhow::Result<()> {
     let random = File::open("/dev/urandom")?;
     for number in 0..files {
         let parent = folder.join((number / 100).to_string());

@@ -1,5 +1,6 @@
 //! Container images built from local programs; nothing is pulled.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -39,6 +40,39 @@ pub fn write(folder: &Path) -> io::Result<[PathBuf; 4]> {
     let muster = folder.join("muster.tar");
     fs::write(&muster, image("local/muster:1", &muster_layer(folder)?, &json!({"Env": ["PATH=/bin"]})))?;
     Ok([busybox, user, pause, muster])
+}
+
+/// Gives a cluster's Node an image with a conda environment at its path on this machine, and returns the image's name.
+pub fn import_environment(cluster: &super::Handle, environment: &Path) -> io::Result<&'static str> {
+    const NAME: &str = "docker.io/local/environment:1";
+    let ctr = || {
+        let mut command = Command::new("ctr");
+        command.arg("-a").arg(cluster.file("containerd.sock")).args(["-n", "k8s.io", "images"]);
+        command
+    };
+    if run(ctr().arg("list"))?.contains(NAME) {
+        return Ok(NAME);
+    }
+    let archive = tempfile::NamedTempFile::new()?;
+    fs::write(archive.path(), layer()?)?;
+    run(Command::new("tar")
+        .arg("-rf")
+        .arg(archive.path())
+        .args(["--exclude=include", "--exclude=*.a"])
+        .arg(environment))?;
+    // The environment has all libraries but the C library.
+    let named = run(Command::new("ldd")
+        .arg(environment.join("lib/libtorch_cpu.so"))
+        .arg(environment.join("bin/python")))?;
+    let libraries: BTreeSet<&str> =
+        named.split_whitespace().filter(|word| word.starts_with("/lib")).collect();
+    run(Command::new("tar").arg("-rhf").arg(archive.path()).args(libraries))?;
+    fs::write(
+        archive.path(),
+        image("local/environment:1", &fs::read(archive.path())?, &json!({"Env": ["PATH=/bin"]})),
+    )?;
+    run(ctr().arg("import").arg(archive.path()))?;
+    Ok(NAME)
 }
 
 /// Builds a layer with the stripped executable under test and its shared libraries.

@@ -27,6 +27,7 @@ mod namespaces;
 mod node;
 mod part;
 mod plan;
+mod pod_route;
 mod program;
 pub mod ray;
 mod spare;
@@ -36,7 +37,7 @@ pub mod training_operator;
 
 pub use cluster::Cluster;
 pub use fleet::KubeFleet;
-pub use images::{MUSTER, USER};
+pub use images::{MUSTER, USER, import_environment};
 pub use program::main;
 pub use spare::{RACK, TAINT};
 pub use state::{Handle, clusters};

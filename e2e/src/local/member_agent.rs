@@ -24,6 +24,11 @@ pub struct MemberAgent {
 }
 
 impl MemberAgent {
+    /// The id of the agent's process.
+    pub fn pid(&self) -> i32 {
+        self.process.id().cast_signed()
+    }
+
     /// Joins a member by its entry, from a network namespace, and waits until it is ready.
     pub async fn join(federation: &Federation, place: Namespace, entry: &Value) -> MemberAgent {
         MemberAgent::join_from(federation, place, entry, &[]).await

@@ -2,6 +2,8 @@
 
 use std::io;
 use std::net::{SocketAddr, SocketAddrV4};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
@@ -24,6 +26,7 @@ pub enum Flow {
 pub struct Valve {
     pub address: SocketAddr,
     limit: watch::Sender<Option<Limit>>,
+    passed: Arc<AtomicUsize>,
     _task: JoinSet<io::Result<()>>,
 }
 
@@ -41,8 +44,9 @@ impl Valve {
         let address = listener.local_addr()?;
         let limit = watch::Sender::new(None);
         let mut task = JoinSet::new();
-        task.spawn(serve(TcpListener::from_std(listener)?, server, network, limit.clone()));
-        Ok(Valve { address, limit, _task: task })
+        let passed = Arc::<AtomicUsize>::default();
+        task.spawn(serve(TcpListener::from_std(listener)?, server, network, limit.clone(), passed.clone()));
+        Ok(Valve { address, limit, passed, _task: task })
     }
 
     /// Lets this many more bytes pass in one direction, and holds the rest.
@@ -53,6 +57,11 @@ impl Valve {
     /// Whether those bytes have passed.
     pub fn is_shut(&self) -> bool {
         self.limit.borrow().is_some_and(|limit| limit.bytes_left == 0)
+    }
+
+    /// Returns the bytes that have passed in both directions.
+    pub fn passed_bytes(&self) -> usize {
+        self.passed.load(Ordering::Relaxed)
     }
 
     /// Lets all bytes pass again.
@@ -66,6 +75,7 @@ async fn serve(
     server: SocketAddrV4,
     network: Namespace,
     limit: watch::Sender<Option<Limit>>,
+    passed: Arc<AtomicUsize>,
 ) -> io::Result<()> {
     let mut connections = JoinSet::new();
     loop {
@@ -73,8 +83,10 @@ async fn serve(
         // A socket stays in the namespace in which it was created.
         let socket = network.inside(TcpSocket::new_v4)?;
         let limit = limit.clone();
+        let passed = passed.clone();
         while connections.try_join_next().is_some() {}
-        connections.spawn(async move { relay(client, socket.connect(server.into()).await?, &limit).await });
+        connections
+            .spawn(async move { relay(client, socket.connect(server.into()).await?, &limit, &passed).await });
     }
 }
 
@@ -82,13 +94,14 @@ async fn relay(
     mut client: TcpStream,
     mut server: TcpStream,
     limit: &watch::Sender<Option<Limit>>,
+    passed: &AtomicUsize,
 ) -> io::Result<()> {
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
     let (from_client, to_client) = client.split();
     let (from_server, to_server) = server.split();
-    let requests = copy(from_client, to_server, Flow::ToServer, limit);
-    let answers = copy(from_server, to_client, Flow::FromServer, limit);
+    let requests = copy(from_client, to_server, Flow::ToServer, limit, passed);
+    let answers = copy(from_server, to_client, Flow::FromServer, limit, passed);
     futures::future::try_join(requests, answers).await.map(drop)
 }
 
@@ -97,6 +110,7 @@ async fn copy(
     mut to: WriteHalf<'_>,
     flow: Flow,
     limit: &watch::Sender<Option<Limit>>,
+    passed: &AtomicUsize,
 ) -> io::Result<()> {
     let may_pass =
         |limit: &Option<Limit>| limit.is_none_or(|limit| limit.flow != flow || limit.bytes_left > 0);
@@ -108,6 +122,7 @@ async fn copy(
             return to.shutdown().await;
         }
         changes.wait_for(may_pass).await.map(drop).map_err(io::Error::other)?;
+        passed.fetch_add(length, Ordering::Relaxed);
         limit.send_modify(|limit| {
             if let Some(limit) = limit.as_mut().filter(|limit| limit.flow == flow) {
                 limit.bytes_left = limit.bytes_left.saturating_sub(length);

@@ -76,7 +76,8 @@ mod tests {
 
     use super::*;
 
-    const ALL: [Tool; 30] = [
+    const ALL: [Tool; 31] = [
+        Tool::Training,
         Tool::Sdks,
         Tool::Generator,
         Tool::Stern,

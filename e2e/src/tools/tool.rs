@@ -60,6 +60,8 @@ pub enum Tool {
     Helm,
     /// An S3 server that checks signatures.
     SeaweedFs,
+    /// Python with a CPU build of PyTorch, Transformers and Lightning, in an environment like Ray's.
+    Training,
     /// The peer of the transfer benchmark.
     Rclone,
 }
@@ -97,6 +99,7 @@ impl Tool {
             Tool::Hey => "hey",
             Tool::Helm => "helm",
             Tool::SeaweedFs => "seaweedfs",
+            Tool::Training => "training",
             Tool::Rclone => "rclone",
         }
     }

@@ -181,3 +181,11 @@ fn optional_service_monitors_reach_the_metrics_ports() {
         assert!(has(&pod["spec"]["containers"][0]["ports"], &target), "{chart}");
     }
 }
+
+#[test]
+fn a_new_hubs_volume_holds_a_full_store() {
+    let Some(objects) = Objects::render("muster-hub", &json!({}), &[]) else { return };
+    let claim =
+        &objects.find("StatefulSet", "muster-hub").expect("the replicas")["spec"]["volumeClaimTemplates"][0];
+    assert_eq!(claim["spec"]["resources"]["requests"]["storage"], "128Gi");
+}

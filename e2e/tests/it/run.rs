@@ -1,5 +1,6 @@
 //! `muster run` and `muster wait`, in pipes and on a terminal.
 
+mod checkpoint_dirs;
 mod files;
 
 use std::fs::File;

@@ -82,6 +82,7 @@ async fn list_outputs(recorder: &mut Recorder) {
     let has_outputs = |outputs: &Value| outputs["items"][0]["tree"]["name"].is_string();
     recorder.wait_for_route("namespaces/default/jobs/train/outputs", has_outputs).await;
     recorder.verb("outputs job/train").await;
+    recorder.get("namespaces/default/jobs/train/checkpoints").await;
     recorder.get("namespaces/default/trees").await;
     recorder.verb("store").await;
 }

@@ -262,7 +262,7 @@ async fn volume(world: &World, cluster: &Handle, state: &Path, Installation { cl
     let volume = json!({
         "apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": format!("state-of-{member}")},
         "spec": {
-            "capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce", "ReadWriteMany"], "claimRef": claim,
+            "capacity": {"storage": "20Gi"}, "accessModes": ["ReadWriteOnce", "ReadWriteMany"], "claimRef": claim,
             "hostPath": {"path": state}, "persistentVolumeReclaimPolicy": "Retain",
         },
     });

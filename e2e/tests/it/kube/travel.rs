@@ -8,6 +8,8 @@
 //!
 //! Valves before the bucket and the API server stop each transfer midway, until its process is killed.
 
+mod large;
+mod training;
 mod unstored;
 mod world;
 
@@ -33,7 +35,7 @@ const HEAD_START: usize = 2 * MIB;
 /// Hashes its code and its dataset, writes a model that only its user can read, and fails when it is told to.
 const TRAIN: &str = "umask 077
 cat code.bin $MUSTER_DATASET_CORPUS/part | busybox sha256sum > $MUSTER_OUTPUT/inputs
-head -c 16777216 /dev/urandom > $MUSTER_OUTPUT/model
+head -c 15728640 /dev/urandom > $MUSTER_OUTPUT/model
 busybox sha256sum < $MUSTER_OUTPUT/model > $MUSTER_OUTPUT/hash
 echo $GREETING; until test -e over; do sleep 0.2; done; exit 3";
 /// Writes its only output a second after SIGTERM.
@@ -172,7 +174,7 @@ async fn the_outputs_outlive_the_member_unchanged(world: &World) {
         "the inputs in the pod"
     );
     let model = fs::read(world.path("results/model")).expect("an output");
-    assert_eq!(model.len(), 16 * MIB);
+    assert_eq!(model.len(), 15 * MIB);
     assert_eq!(world.read("results/hash"), hash_line(&model), "the fetched output");
     assert_eq!(world.read("results/muster.log"), "hello\n");
 }

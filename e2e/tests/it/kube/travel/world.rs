@@ -4,6 +4,7 @@ use std::fs;
 use std::net::SocketAddrV4;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::sync::atomic::{AtomicU8, Ordering};
 
 use muster_e2e::kube::{Handle, MUSTER};
 use muster_e2e::local::{
@@ -24,6 +25,8 @@ pub const CLUSTER: &str = "far";
 const API_SERVER: &str = "10.77.1.2:6443";
 /// The Node's address in the network of its Pods. The agent's answers to sidecars come from there.
 const FENCE: &str = "10.88.1.1:7469";
+/// The kernel removes the cables of an earlier world only after a while.
+static NEXT_CABLE: AtomicU8 = AtomicU8::new(201);
 
 pub struct World {
     pub federation: Federation,
@@ -46,7 +49,8 @@ impl World {
     pub fn start(cluster: Handle, kubectl: PathBuf, mut settings: Value) -> World {
         let network = TestNetwork::here();
         let hub = cluster.our_address();
-        let [laptop, lab] = [201, 202].map(|number| network.lay_towards(number, &hub));
+        let cable = NEXT_CABLE.fetch_add(2, Ordering::Relaxed);
+        let [laptop, lab] = [cable, cable + 1].map(|number| network.lay_towards(number, &hub));
         let firewalls = [&laptop, &lab, &cluster.network()].map(Namespace::refuse_inbound);
 
         let seaweed = Seaweed::start(hub.parse().expect("an address")).expect("a bucket");
@@ -93,15 +97,21 @@ impl World {
 
     /// Starts the cluster's agent in the network of its Node.
     pub async fn join_cluster(&self) -> MemberAgent {
+        self.join_cluster_with(json!({})).await
+    }
+
+    /// The same, with further fields of the member's entry.
+    pub async fn join_cluster_with(&self, more: Value) -> MemberAgent {
         let direct = fs::read_to_string(self.cluster.file("../kubeconfig")).expect("the agents' kubeconfig");
         let kubeconfig = self.federation.dir.join("cluster-kubeconfig");
         fs::write(&kubeconfig, direct.replace(API_SERVER, &self.api_server.address.to_string()))
             .expect("written");
-        let entry = json!({
+        let mut entry = json!({
             "name": CLUSTER, "backend": "kubernetes", "context": self.cluster.name,
             "location": {"provider": "onprem", "region": CLUSTER}, "priceClass": "onPrem",
             "fence": {"address": FENCE, "image": MUSTER},
         });
+        entry.as_object_mut().expect("an entry").extend(more.as_object().cloned().unwrap_or_default());
         let flag = format!("--kubeconfig={}", kubeconfig.display());
         MemberAgent::join_from(&self.federation, self.cluster.network(), &entry, &[&flag]).await
     }
