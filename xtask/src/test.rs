@@ -70,7 +70,10 @@ impl Schedule {
     fn start_next(&mut self) -> Option<&'static Stage> {
         let is_unfinished =
             |name: &&str| self.running.contains(name) || self.waiting.iter().any(|stage| stage.name == *name);
-        let position = self.waiting.iter().position(|stage| !stage.after.iter().any(is_unfinished))?;
+        let is_building = is_unfinished(&BUILD);
+        let must_wait =
+            |stage: &Stage| stage.after.iter().any(is_unfinished) || (is_building && needs_build(stage));
+        let position = self.waiting.iter().position(|stage| !must_wait(stage))?;
         let stage = self.waiting.remove(position);
         self.running.push(stage.name);
         Some(stage)
@@ -83,6 +86,12 @@ impl Schedule {
             self.waiting.clear();
         }
     }
+}
+
+/// Whether a stage follows the build, also through stages that were not chosen.
+fn needs_build(stage: &Stage) -> bool {
+    let mut earlier = STAGES.iter().filter(|other| stage.after.contains(&other.name));
+    earlier.any(|other| other.name == BUILD || needs_build(other))
 }
 
 fn run_all(workspace: &Workspace, stages: Vec<&'static Stage>) -> anyhow::Result<Vec<Outcome>> {
@@ -153,6 +162,11 @@ mod tests {
         let ci = Options { quick: false, full: false, stage: Vec::new() };
         let left_out = STAGES.iter().map(|stage| stage.name).filter(|name| !ci.includes(name));
         assert_eq!(left_out.collect::<Vec<_>>(), stages::FULL_ONLY);
+    }
+
+    #[test]
+    fn a_single_stage_waits_for_the_build() {
+        assert_eq!(start_all(&mut schedule_of(&["cluster"])), [BUILD]);
     }
 
     #[test]
