@@ -112,6 +112,10 @@ fn the_mutant_that_uses_old_agents_is_caught() {
     muster_model::mutants::assert_each_is_caught(&[("old_agents_get_any_job", test)]);
 }
 
+fn explain_stored(world: &World) -> String {
+    muster_placement::explain_job(&world.view, &Key::job("default", "j"), world.job("j"), NOW).to_string()
+}
+
 /// Gives the job `j` a checkpoint folder with this record.
 fn with_folder(fleet: &str, record: CheckpointRecord) -> World {
     let mut world = world(&format!("{PRICES}{fleet}\njob j 1x8 ran=gcp/europe-west4"));
@@ -135,18 +139,23 @@ fn a_checkpoint_folder_is_priced_as_it_was_measured() {
     };
     let mut record = CheckpointRecord { last: Some(last), ..CheckpointRecord::default() };
     expect![[r#"
-        default/j: can start now on aws for $40.00
-          aws $40.00 on A100
-            compute $40.00: ESTIMATE 8 x $5.00/h x 1h, a flat rate: no spot price for A100 in aws/us-east-1
+        default/j: can start now on aws for $17.22
+          aws $17.22 on A100
+            compute $9.60: 8 x $1.20/h x 1h (expected duration by default), spot in aws/us-east-1, sample of 2026-09-21
+            waste $0.12: 0.05 interruptions/h x 1h x (10m lost + 5m restart) x $9.60/h
+            egress $4.80: last checkpoint: 40 GiB x $0.12/GiB, gcp/europe-west4 to aws/us-east-1, sample of 2026-09-21
+            transferWait $0.00: last checkpoint: 40 GiB at 10 Gbit/s takes 34s, x $0.00/h of waiting
+            egress $2.70: new checkpoints: 3 x 10 GiB x $0.09/GiB to gcp/europe-west4, sample of 2026-09-21
     "#]]
-    .assert_eq(&with_folder(SPOT, record.clone()).explain("j").to_string());
+    .assert_eq(&explain_stored(&with_folder(SPOT, record.clone())));
     record.problem = Some(CheckpointProblem { slot: 0, cause: "it never settles".into() });
     expect![[r#"
-        default/j: can start now on aws for $40.00
-          aws $40.00 on A100
-            compute $40.00: ESTIMATE 8 x $5.00/h x 1h, a flat rate: no spot price for A100 in aws/us-east-1
+        default/j: can start now on aws for $9.88
+          aws $9.88 on A100
+            compute $9.60: 8 x $1.20/h x 1h (expected duration by default), spot in aws/us-east-1, sample of 2026-09-21
+            waste $0.28: 0.05 interruptions/h x 1h x (30m lost + 5m restart) x $9.60/h
     "#]]
-    .assert_eq(&with_folder(SPOT, record).explain("j").to_string());
+    .assert_eq(&explain_stored(&with_folder(SPOT, record)));
 }
 
 #[test]
