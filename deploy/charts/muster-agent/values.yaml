@@ -20,6 +20,7 @@ replicas: 1
 
 # Storage for the agent's state, including the member's identity, and outputs until they are stored.
 # None: the installed size, or else 20Gi, the store's default quota of a namespace.
+# `helm template` sees no installation, and takes 1Gi.
 storage: ""
 # None: the cluster's default. A new EKS cluster has no default.
 storageClass: ""

@@ -20,6 +20,7 @@ service: {type: LoadBalancer, annotations: {}}
 
 # Storage for each replica's log, snapshots and history, and for the file store unless it has a bucket.
 # None: the installed size, or else 128Gi, which holds the store's default limit, or 10Gi with a bucket.
+# `helm template` sees no installation, and takes 10Gi.
 storage: ""
 # None: the cluster's default. A new EKS cluster has no default.
 storageClass: ""

@@ -183,9 +183,9 @@ fn optional_service_monitors_reach_the_metrics_ports() {
 }
 
 #[test]
-fn a_new_hubs_volume_holds_a_full_store() {
+fn a_chart_that_sees_no_cluster_keeps_the_released_volume_size() {
     let Some(objects) = Objects::render("muster-hub", &json!({}), &[]) else { return };
     let claim =
         &objects.find("StatefulSet", "muster-hub").expect("the replicas")["spec"]["volumeClaimTemplates"][0];
-    assert_eq!(claim["spec"]["resources"]["requests"]["storage"], "128Gi");
+    assert_eq!(claim["spec"]["resources"]["requests"]["storage"], "10Gi");
 }

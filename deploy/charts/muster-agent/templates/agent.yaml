@@ -32,8 +32,9 @@
 {{- with .Values.resources }}{{ $_ := set $container "resources" . }}{{ end }}
 {{- with .Values.nodeSelector }}{{ $_ := set $pod "nodeSelector" . }}{{ end }}
 {{- with .Values.tolerations }}{{ $_ := set $pod "tolerations" . }}{{ end }}
-{{- $size := "20Gi" }}
-{{- /* Kubernetes refuses a change of the claims' template. */}}
+{{- /* Kubernetes refuses a change of the claims' template, and `helm template` cannot see whether there is one. */}}
+{{- $seesCluster := not (empty (lookup "apps/v1" "StatefulSet" "muster-system" "")) }}
+{{- $size := ternary "20Gi" "1Gi" $seesCluster }}
 {{- with lookup "apps/v1" "StatefulSet" "muster-system" $agent.metadata.name }}
 {{- $size = (index .spec.volumeClaimTemplates 0).spec.resources.requests.storage }}
 {{- end }}

@@ -32,8 +32,9 @@ metadata:
 {{- with $values.resources }}{{ $_ := set $container "resources" . }}{{ end }}
 {{- with $values.nodeSelector }}{{ $_ := set $pod "nodeSelector" . }}{{ end }}
 {{- with $values.tolerations }}{{ $_ := set $pod "tolerations" . }}{{ end }}
-{{- $size := ternary "128Gi" "10Gi" (empty ($values.store).bucket) }}
-{{- /* Kubernetes refuses a change of the claims' template. */}}
+{{- /* Kubernetes refuses a change of the claims' template, and `helm template` cannot see whether there is one. */}}
+{{- $seesCluster := not (empty (lookup "apps/v1" "StatefulSet" "muster-system" "")) }}
+{{- $size := ternary "128Gi" "10Gi" (and $seesCluster (empty ($values.store).bucket)) }}
 {{- with lookup "apps/v1" "StatefulSet" "muster-system" $object.metadata.name }}
 {{- $size = (index .spec.volumeClaimTemplates 0).spec.resources.requests.storage }}
 {{- end }}

@@ -231,7 +231,7 @@ impl Inside<'_> {
         let volume = json!({
             "apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": claim, "labels": {"of": "muster-hub"}},
             "spec": {
-                "capacity": {"storage": "128Gi"}, "accessModes": ["ReadWriteOnce"],
+                "capacity": {"storage": "10Gi"}, "accessModes": ["ReadWriteOnce"],
                 "claimRef": {"namespace": "muster-system", "name": claim},
                 "hostPath": {"path": folder}, "persistentVolumeReclaimPolicy": "Retain",
             },

@@ -26,7 +26,7 @@ clear_cluster() {
 apiVersion: v1
 kind: PersistentVolume
 metadata: {name: state-$number}
-spec: {capacity: {storage: 10Gi}, accessModes: [ReadWriteOnce], hostPath: {path: $folder}}
+spec: {capacity: {storage: 128Gi}, accessModes: [ReadWriteOnce], hostPath: {path: $folder}}
 END
     done
 }
