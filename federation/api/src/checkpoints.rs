@@ -11,7 +11,7 @@ pub struct CheckpointStatus {
     pub summary: String,
     /// When the program wrote the last checkpoint.
     pub written: Option<String>,
-    /// Its size.
+    /// The last checkpoint's size.
     pub bytes: u64,
     /// The duration of its upload.
     pub upload_ms: u64,

@@ -182,7 +182,7 @@ pub struct CheckpointList {
     pub items: Vec<CheckpointItem>,
 }
 
-/// One checkpoint.
+/// A stored checkpoint of a job.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct CheckpointItem {

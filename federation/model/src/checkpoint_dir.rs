@@ -29,7 +29,7 @@ pub struct CheckpointDir {
 pub struct CheckpointSource {
     /// Its plural and group, such as `jobs.batch`.
     pub kind: Arc<str>,
-    /// Its name.
+    /// The job's name.
     pub name: Arc<str>,
     /// Whether the new job may start without a checkpoint, as a retry may.
     pub is_optional: bool,
@@ -46,7 +46,7 @@ pub struct CheckpointWriter {
     pub epoch: Epoch,
     /// The attempt's member.
     pub member: MemberName,
-    /// The slot.
+    /// The slot that the checkpoint belongs to.
     pub slot: u32,
 }
 
@@ -83,7 +83,7 @@ pub struct CheckpointRecord {
 pub struct MeasuredCheckpoint {
     /// When the program wrote it.
     pub written: TimeMs,
-    /// Its size.
+    /// The checkpoint's size.
     pub bytes: u64,
     /// The size of its changed files.
     pub changed_bytes: u64,
@@ -98,7 +98,7 @@ pub struct MeasuredCheckpoint {
 /// The reason why a slot stores no checkpoints.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct CheckpointProblem {
-    /// The slot.
+    /// The slot that stores no checkpoints.
     pub slot: u32,
     /// The member's sentence, with the next step.
     pub cause: Arc<str>,

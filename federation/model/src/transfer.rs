@@ -74,7 +74,7 @@ pub struct DataNeed {
 pub struct DirectData {
     /// The dataset's digest.
     pub digest: ContentDigest,
-    /// Its size.
+    /// The dataset's size.
     pub bytes: u64,
 }
 
