@@ -50,9 +50,9 @@ async fn travel(job: &str, folder: &str, has_route: bool) {
         agent.start();
     }
     wait_for_why(&world, job, " old, 24").await;
-// Each start of the agent reads the API server's metrics, which have about 3 MB.
-let early = world.api_server.passed_bytes();
-assert_eq!(early < BYTES, has_route, "{early} bytes passed the API server before the move");
+    // Each start of the agent reads the API server's metrics, which have about 3 MB.
+    let early = world.api_server.passed_bytes();
+    assert_eq!(early < BYTES, has_route, "{early} bytes passed the API server before the move");
     let pod = succeeded(world.on_cluster(&format!("get pods -l job-name={job} -o yaml"))).await;
     assert!(pod.contains("ephemeral-storage: 2"), "{pod}");
 
@@ -65,7 +65,7 @@ assert_eq!(early < BYTES, has_route, "{early} bytes passed the API server before
     assert_eq!(hash_line(&model), hash_line(&[b"late\n", &corpus[..]].concat()));
     assert_eq!(world.read("results/muster.log"), "resumed\n");
     let passed = world.api_server.passed_bytes() - early;
-assert_eq!(passed < 2 * MIB, has_route, "{passed} bytes passed the API server");
+    assert_eq!(passed < 2 * MIB, has_route, "{passed} bytes passed the API server");
 }
 
 async fn wait_for_why(world: &World, job: &str, words: &str) {
