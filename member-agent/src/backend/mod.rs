@@ -56,7 +56,7 @@ pub use crate::shim::spec::PodIdentity;
 ///
 /// Calls are idempotent: starting a started pod, stopping an ended pod and removing a removed pod all succeed.
 pub trait Backend: Send + Sync {
-    /// Returns what the member tells the hub that it can do. The conformance suite checks each claim.
+    /// Returns the capabilities that the member reports to the hub. The conformance suite checks each claim.
     fn capabilities(&self) -> Capabilities;
 
     /// Whether a fence deadline is kept even when agent and shim are killed. This can change while the agent runs.

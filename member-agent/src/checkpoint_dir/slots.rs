@@ -52,7 +52,7 @@ impl Checkpoints {
         Checkpoints { shared, groups: BTreeMap::new(), pods: BTreeMap::new() }
     }
 
-    /// Follows the pods of an earlier agent, and deletes what it left of others.
+    /// Follows the live pods of an earlier agent, and deletes the checkpoint downloads of all other pods.
     pub fn adopt<'a>(&mut self, live: impl Iterator<Item = PodView<'a>>) {
         live.for_each(|view| self.follow(&view));
         let needed: BTreeSet<PathBuf> = self.pods.keys().map(|pod| self.shared.folder_of(*pod)).collect();

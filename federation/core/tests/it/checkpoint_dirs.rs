@@ -1,4 +1,4 @@
-//! The trees of checkpoint folders: who may commit them, which are kept, and what an interruption loses.
+//! Tests the commit and retention of checkpoints, and the work that an interruption loses.
 
 use std::sync::Arc;
 

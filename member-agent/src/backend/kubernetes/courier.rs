@@ -227,7 +227,7 @@ impl Trip {
         std::future::pending().await
     }
 
-    /// Returns the program's exit code, unless the Pod is being stopped. Only its end tells what a code means then.
+    /// Returns the program's exit code, unless the Pod is being stopped. Code 0 may then be no success.
     fn exit_code(&self) -> Option<i32> {
         match &self.seen.containers.iter().find(|container| !container.init)?.state {
             ContainerState::Ended(end) if self.seen.deletion.is_none() => end.code,
