@@ -19,7 +19,7 @@ pub struct Arrow {
 
 /// Every package of the workspace. The model is the common language, so that all but `consensus` (bytes in, bytes out)
 /// may speak it.
-pub const ARROWS: [Arrow; 32] = [
+pub const ARROWS: [Arrow; 33] = [
     Arrow { from: "muster-commit", to: &[] },
     Arrow { from: "muster-mutant", to: &[] },
     Arrow { from: "muster-model", to: &["muster-mutant"] },
@@ -44,6 +44,7 @@ pub const ARROWS: [Arrow; 32] = [
     Arrow { from: "muster-api", to: &[] },
     Arrow { from: "muster-console", to: &["muster-api"] },
     Arrow { from: "muster-files", to: &["muster-model", "muster-api"] },
+    Arrow { from: "muster-tracking", to: &["muster-mutant", "muster-api"] },
     Arrow { from: "muster-gateway", to: &["muster-mutant", "muster-api"] },
     Arrow { from: "muster-proto", to: &["muster-model"] },
     Arrow { from: "muster-chaos-plan", to: &["muster-model"] },
@@ -90,6 +91,7 @@ pub const ARROWS: [Arrow; 32] = [
             "muster-api",
             "muster-console",
             "muster-files",
+            "muster-tracking",
             "muster-proto",
             "muster-chaos-inject",
             "muster-chaos-plan",
@@ -101,6 +103,7 @@ pub const ARROWS: [Arrow; 32] = [
             "muster-model",
             "muster-api",
             "muster-files",
+            "muster-tracking",
             "muster-devices",
             "muster-proto",
             "muster-member-machine",
@@ -117,6 +120,7 @@ pub const ARROWS: [Arrow; 32] = [
             "muster-api",
             "muster-console",
             "muster-files",
+            "muster-tracking",
             "muster-gateway",
             "muster-controller",
             "muster-member-agent",
@@ -157,6 +161,7 @@ pub const ARROWS: [Arrow; 32] = [
             "muster-proto",
             "muster-controller",
             "muster-files",
+            "muster-tracking",
             "muster-sim",
         ],
     },

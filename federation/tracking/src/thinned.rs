@@ -1,0 +1,109 @@
+//! A series of any length in a fixed number of points.
+//!
+//! Steps fall into buckets, whose width doubles when there are too many. Each bucket keeps its extremes, so no spike is lost.
+
+use muster_mutant::mutant;
+
+/// With three points in each, and the first and the last, a series has at most 482 points.
+pub(crate) const BUCKETS_MAX: usize = 160;
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Point {
+    pub step: i64,
+    pub value: f64,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Thinned {
+    /// Sorted by step.
+    buckets: Vec<Bucket>,
+    /// A bucket spans 2 to the power of this many steps.
+    shift: u32,
+    first: Point,
+    /// The point that was written last.
+    pub last: Point,
+    pub count: u64,
+}
+
+/// Without any finite value, both extremes are NaN.
+#[derive(Clone, Copy, Debug)]
+struct Bucket {
+    low: Point,
+    high: Point,
+    /// A step whose value is not finite.
+    gap: Option<i64>,
+}
+
+impl Thinned {
+    pub fn new(point: Point) -> Thinned {
+        Thinned { buckets: vec![Bucket::of(point)], shift: 0, first: point, last: point, count: 1 }
+    }
+
+    pub fn add(&mut self, point: Point) {
+        self.count += 1;
+        self.last = point;
+        match self
+            .buckets
+            .binary_search_by_key(&(point.step >> self.shift), |bucket| bucket.low.step >> self.shift)
+        {
+            Ok(at) => self.buckets[at].merge(Bucket::of(point)),
+            Err(at) => self.buckets.insert(at, Bucket::of(point)),
+        }
+        self.limit(BUCKETS_MAX);
+    }
+
+    /// Widens the buckets until there are at most so many, which must be at least 2.
+    pub fn limit(&mut self, buckets_max: usize) {
+        while self.buckets.len() > buckets_max {
+            self.shift += 1;
+            self.buckets.dedup_by(|later, earlier| {
+                let is_same = later.low.step >> self.shift == earlier.low.step >> self.shift;
+                if is_same {
+                    earlier.merge(*later);
+                }
+                is_same
+            });
+        }
+    }
+
+    /// Returns the kept points by step.
+    pub fn points(&self) -> Vec<Point> {
+        let mut points = vec![self.first];
+        for bucket in &self.buckets {
+            points.extend([bucket.low, bucket.high]);
+            points.extend(bucket.gap.map(|step| Point { step, value: f64::NAN }));
+        }
+        points.push(self.last);
+        points.sort_by_key(|point| point.step);
+        points.dedup_by_key(|point| (point.step, point.finite()));
+        points
+    }
+
+    pub fn heap_bytes(&self) -> usize {
+        self.buckets.capacity() * size_of::<Bucket>()
+    }
+}
+
+impl Point {
+    pub fn finite(self) -> Option<f64> {
+        self.value.is_finite().then_some(self.value)
+    }
+}
+
+impl Bucket {
+    fn of(point: Point) -> Bucket {
+        let extreme = Point { value: point.finite().unwrap_or(f64::NAN), ..point };
+        Bucket { low: extreme, high: extreme, gap: extreme.value.is_nan().then_some(point.step) }
+    }
+
+    fn merge(&mut self, other: Bucket) {
+        if self.low.value.is_nan() || other.low.value < self.low.value {
+            self.low = other.low;
+        }
+        if self.high.value.is_nan() || (other.high.value > self.high.value && !mutant!(thinning_drops_spikes))
+        {
+            self.high = other.high;
+        }
+        self.gap = self.gap.or(other.gap);
+    }
+}
