@@ -131,7 +131,7 @@ async fn work(config: AgentConfig, metrics: Metrics, shutdown: CancellationToken
     let files = Files::new(&config, data_folder, backend.clone(), store, &events);
     let trees = files.trees.clone();
     let (dataset_task, datasets) = Datasets::new(trees.clone(), member.clone(), events.clone());
-    let pods = Pods::new(backend.clone(), trees, member.clone(), gpus.names(), events.clone(), look.clone());
+    let pods = Pods::new(backend.clone(), trees, &config, gpus.names(), events.clone(), look.clone());
     let mut gpus = GpuWatch::new(capacity.clone(), gpus, folder.path());
     let source = Source::of(&opened, capacity.gpu_source, gpus.gpus(), &config);
     let measuring = Measuring::start(source, &config, metrics, events.clone());

@@ -1,4 +1,4 @@
-//! Chunked, flow-controlled responses to the hub's requests for logs and Nodes.
+//! Chunked, flow-controlled responses to the hub's requests for logs, outputs and Nodes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,6 +30,7 @@ pub(crate) enum Purpose {
     Log,
     Nodes,
     Eviction,
+    Outputs,
 }
 
 struct Answer {
@@ -50,7 +51,7 @@ impl Purpose {
     fn open_max(self) -> usize {
         match self {
             // The hub shares a lower number between its users.
-            Purpose::Log => 512,
+            Purpose::Log | Purpose::Outputs => 512,
             Purpose::Nodes | Purpose::Eviction => 64,
         }
     }

@@ -22,7 +22,7 @@ use tokio::sync::{Notify, mpsc};
 
 use crate::execs::ExecCall;
 use crate::gpu_use::{Readings, Round};
-use crate::hub_calls::{EvictCall, LogCall, NodesCall, Outbox};
+use crate::hub_calls::{EvictCall, LogCall, NodesCall, Outbox, OutputsCall};
 use crate::mirror::PodDetail;
 use crate::traffic::Gateways;
 
@@ -37,6 +37,7 @@ pub(crate) enum Event {
     Log(Box<LogCall>),
     Nodes(Box<NodesCall>),
     Evict(Box<EvictCall>),
+    Outputs(Box<OutputsCall>),
     More { session: u64, request: u64, chunks: u32 },
     Cancel { session: u64, request: u64 },
     Exec(Box<ExecCall>),

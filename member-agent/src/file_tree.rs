@@ -1,5 +1,6 @@
 //! Walks, copies and removes folders whose content users chose. Nothing here follows a link, and everything blocks.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File, Metadata, Permissions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
@@ -30,6 +31,25 @@ pub(crate) fn disk_bytes(root: &Path) -> u64 {
         bytes += seen.blocks() * BLOCK_BYTES;
         Ok(())
     });
+    bytes
+}
+
+/// Returns the disk space of a folder that programs are changing. A file with several names counts once.
+pub(crate) fn shared_bytes(root: &Path) -> u64 {
+    let mut bytes = 0;
+    let mut linked = BTreeSet::new();
+    let mut folders = vec![root.to_owned()];
+    while let Some(folder) = folders.pop() {
+        for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+            let Ok(seen) = entry.metadata() else { continue };
+            if seen.is_dir() {
+                folders.push(entry.path());
+            }
+            if seen.nlink() == 1 || linked.insert(seen.ino()) {
+                bytes += seen.blocks() * BLOCK_BYTES;
+            }
+        }
+    }
     bytes
 }
 

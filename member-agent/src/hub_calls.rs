@@ -1,6 +1,6 @@
 //! The hub's calls to the agent, and the queues that carry the answers back.
 
-use muster_proto::federation::{EvictRequest, LogRequest, MemberMessage, NodesRequest};
+use muster_proto::federation::{EvictRequest, LogRequest, MemberMessage, NodesRequest, pb};
 use tokio::sync::mpsc;
 
 use crate::dial::Replica;
@@ -36,5 +36,12 @@ pub(crate) struct NodesCall {
 #[derive(Debug)]
 pub(crate) struct EvictCall {
     pub(crate) request: EvictRequest,
+    pub(crate) outbox: Outbox,
+}
+
+/// A question about a running pod's outputs, with the outbox for the response.
+#[derive(Debug)]
+pub(crate) struct OutputsCall {
+    pub(crate) request: pb::OutputsRequest,
     pub(crate) outbox: Outbox,
 }

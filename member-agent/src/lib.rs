@@ -42,6 +42,7 @@ mod mirror;
 mod nodes;
 mod outputs;
 mod pace;
+mod pod_defaults;
 mod pod_names;
 mod pod_template;
 mod pod_worker;
@@ -57,6 +58,7 @@ mod traffic;
 
 pub use crate::config::JoinInfo;
 pub use agent::run;
+pub use backend::TeamCache;
 pub use backend::kubernetes::{Access, ClusterReader, ConnectError, FenceConfig, PodExtras, taint_node};
 pub use backend::process::{ShimCommand, UidRange};
 pub use config::{AgentConfig, BadFlag, OnShutdown, UnusableFolder};

@@ -1,7 +1,7 @@
 //! Adds to a job's template what one of its pods needs on every backend.
 
 use muster_member_machine::PodStart;
-use muster_model::kinds;
+use muster_model::{DesiredAttempt, DurationMs, kinds};
 use muster_proto::federation::INDEX_FAILURE_COUNT;
 use serde_json::Value;
 
@@ -39,6 +39,13 @@ pub(crate) fn of(start: &PodStart, child: Option<&ChildPod<'_>>) -> Result<Value
         template["spec"]["restartPolicy"] = "Never".into();
     }
     Ok(template)
+}
+
+/// Returns a pod's grace period, if its job has several templates. The job's own is the longest of theirs.
+pub(crate) fn own_grace(attempt: &DesiredAttempt, index: Option<u32>) -> Option<DurationMs> {
+    attempt.spec.child_of(index)?;
+    let seconds = template(attempt, index)?["spec"]["terminationGracePeriodSeconds"].as_u64();
+    Some(DurationMs(seconds.unwrap_or(30).saturating_mul(1000)))
 }
 
 /// A Pod's label names its queue at the hub. A cluster's own Kueue would hold the Pod back for it.

@@ -10,6 +10,7 @@ use tokio::sync::{Notify, mpsc};
 use crate::backend::{self, Backend, BackendError, Documents, FenceGrant, PodSpec, Stop};
 use crate::events::{Events, News};
 use crate::mirror::{CONFIG_ERROR, DATA_MISSING};
+use crate::pod_defaults::PodDefaults;
 use crate::shim::clock::{Clock as _, SystemClock};
 
 /// Initial delay before retrying a start, doubled each time.
@@ -19,6 +20,8 @@ const LONGEST_RETRY: Duration = Duration::from_secs(10);
 
 /// One call on a pod.
 pub(crate) enum Call {
+    /// Comes before the start.
+    Defaults(PodDefaults),
     Start(Box<PodSpec>),
     Stop(Stop),
     Renew(FenceGrant),
@@ -42,6 +45,7 @@ pub(crate) struct PodWorker {
     waiting: Option<Box<PodSpec>>,
     /// The retry delay, if the backend did not accept the pod.
     retry: Option<Duration>,
+    defaults: PodDefaults,
     events: Events,
     look: Arc<Notify>,
 }
@@ -54,13 +58,26 @@ impl PodWorker {
         events: Events,
         look: Arc<Notify>,
     ) -> PodWorker {
-        PodWorker { backend, pod, id, waiting: None, retry: None, events, look }
+        PodWorker {
+            backend,
+            pod,
+            id,
+            waiting: None,
+            retry: None,
+            defaults: PodDefaults::default(),
+            events,
+            look,
+        }
     }
 
     /// Runs queued calls until the queue closes.
     pub(crate) async fn run(mut self, mut calls: mpsc::UnboundedReceiver<Call>) {
         while let Some(call) = self.next_call(&mut calls).await {
             let result = match call {
+                Call::Defaults(defaults) => {
+                    self.defaults = defaults;
+                    continue;
+                }
                 Call::Start(spec) => {
                     self.start(spec).await;
                     Ok(())
@@ -106,7 +123,12 @@ impl PodWorker {
             self.waiting = Some(spec);
             return;
         }
-        let started = self.backend.start((*spec).clone()).await;
+        let mut completed = (*spec).clone();
+        let warning = self.defaults.add_to(&mut completed).await;
+        let mut started = self.backend.start(completed).await;
+        if let Ok(started) = &mut started {
+            started.warnings.extend(warning);
+        }
         if let Err(BackendError::Unavailable { reason, message }) = started {
             self.events.tell(News::StartWaits { pod: self.pod, reason, message });
             self.retry = Some(self.retry.map_or(FIRST_RETRY, |delay| (delay * 2).min(LONGEST_RETRY)));
@@ -159,7 +181,7 @@ impl PodWorker {
                 }
             }
             Call::Stop(_) | Call::Remove => self.never_started(),
-            Call::Start(_) => self.waiting = Some(spec),
+            Call::Start(_) | Call::Defaults(_) => self.waiting = Some(spec),
         }
     }
 
@@ -172,12 +194,12 @@ impl PodWorker {
 /// Names the files that a pod still waits for.
 fn missing_files(spec: &PodSpec) -> Option<String> {
     if let Some(missing) = spec.data.iter().find(|data| data.direct.is_none() && !data.is_here()) {
-        return Some(format!("dataset {} {} is not here yet", missing.name, missing.version));
+        return Some(format!("its member is fetching dataset {} {}", missing.name, missing.version));
     }
     if spec.files.as_ref()?.workdir.as_ref().is_some_and(|workdir| !workdir.is_dir()) {
-        return Some("the working folder is not here yet".to_owned());
+        return Some("its member is fetching the working folder".to_owned());
     }
-    spec.checkpoint()?.restore.is_none().then(|| "the checkpoint is not here yet".to_owned())
+    spec.checkpoint()?.restore.is_none().then(|| "its member is restoring the checkpoint".to_owned())
 }
 
 /// Returns the end of a pod in which nothing ran.

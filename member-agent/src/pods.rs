@@ -28,6 +28,7 @@ use crate::events::{Events, News};
 use crate::gpus::GpuNames;
 use crate::mirror::{PodDetail, node_name};
 use crate::pace::rest_after;
+use crate::pod_defaults::PodDefaults;
 use crate::pod_names;
 use crate::pod_template;
 use crate::pod_worker::{Call, PodWorker, tell};
@@ -51,6 +52,7 @@ pub(crate) struct Pods {
     backend: Arc<dyn Backend>,
     trees: Trees,
     member: MemberName,
+    site: Arc<BTreeMap<String, String>>,
     gpus: GpuNames,
     ids: BTreeMap<PodId, backend::PodId>,
     queues: BTreeMap<PodId, mpsc::UnboundedSender<Call>>,
@@ -66,7 +68,7 @@ impl Pods {
     pub(crate) fn new(
         backend: Arc<dyn Backend>,
         trees: Trees,
-        member: MemberName,
+        config: &crate::AgentConfig,
         gpus: GpuNames,
         events: Events,
         look: Arc<Notify>,
@@ -74,7 +76,9 @@ impl Pods {
         let (ids, queues, documents) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
         let fetches = BTreeMap::new();
         let replicas = Replicas::default();
-        Pods { replicas, backend, trees, member, gpus, ids, queues, fetches, documents, events, look }
+        let member = MemberName::new(config.name.as_str());
+        let site = Arc::new(config.extras.env.clone());
+        Pods { replicas, backend, trees, member, site, gpus, ids, queues, fetches, documents, events, look }
     }
 
     pub(crate) fn backend(&self) -> Arc<dyn Backend> {
@@ -100,6 +104,8 @@ impl Pods {
         let node = self.backend.node_name(start.node).unwrap_or_else(|| node_name(&self.member, start.node));
         match spec(start, id, documents, &self.gpus, node, self.trees.cache.root()) {
             Ok(spec) => {
+                let defaults = PodDefaults::new(self.site.clone(), &self.member, start);
+                self.call(start.id, Call::Defaults(defaults));
                 self.call(start.id, Call::Start(Box::new(spec)));
                 self.fetch_files(start, restore);
             }
@@ -186,8 +192,9 @@ impl Pods {
 
     /// Stores the documents of attempts and retries the pods that wait for them.
     pub(crate) fn take_documents(&mut self, attempts: Vec<AttemptDocuments>) {
-        for AttemptDocuments { epoch, documents, pod_security } in attempts {
-            let documents = Documents::new(documents).with_pod_security(pod_security);
+        for AttemptDocuments { epoch, documents, pod_security, mlflow_uri } in attempts {
+            let mut documents = Documents::new(documents).with_pod_security(pod_security);
+            documents.mlflow_uri = mlflow_uri;
             let last = PodId { epoch, serial: u32::MAX };
             for (_, queue) in self.queues.range(PodId { epoch, serial: 0 }..=last) {
                 let _ = queue.send(Call::Documents(documents.clone()));

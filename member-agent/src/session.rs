@@ -35,7 +35,7 @@ use crate::events::{Event, Events};
 use crate::execs::ExecCall;
 use crate::faults::Faults;
 use crate::hub_addresses::HubAddresses;
-use crate::hub_calls::{EvictCall, LogCall, NodesCall, Outbox};
+use crate::hub_calls::{EvictCall, LogCall, NodesCall, Outbox, OutputsCall};
 use crate::shim::clock::{Clock as _, SystemClock};
 use crate::traffic::Gateways;
 
@@ -253,8 +253,7 @@ async fn receive(mut stream: Streaming<pb::HubMessage>, outbox: Outbox, sessions
             }
             Ok(HubMessage::ToMember(ToMember::Close { reason })) => {
                 let message = ToMember::Close { reason: reason.clone() };
-                let heard = Input::FromHub { session: outbox.session, message };
-                sessions.events.hear(Event::Input(heard)).await;
+                sessions.events.hear(Event::Input(Input::FromHub { session: outbox.session, message })).await;
                 return SessionEnd::Refused(reason.to_string());
             }
             Ok(HubMessage::ToMember(message)) => {
@@ -284,6 +283,9 @@ async fn receive(mut stream: Streaming<pb::HubMessage>, outbox: Outbox, sessions
             }
             Ok(HubMessage::Evict(request)) => {
                 Event::Evict(Box::new(EvictCall { request, outbox: outbox.clone() }))
+            }
+            Ok(HubMessage::Outputs(request)) => {
+                Event::Outputs(Box::new(OutputsCall { request, outbox: outbox.clone() }))
             }
             Ok(HubMessage::Exec(request)) => {
                 let (session, replica) = (outbox.session, outbox.replica.clone());

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt, stream};
 
-use crate::entry::Content;
+use crate::entry::{Content, Entry};
 use crate::error::{Error, shown};
 use crate::manifest::{Manifest, read_pack};
 use crate::pack::{PACK_BYTES_MAX, Pack, Progress, ReadPacks, Report, blocking};
@@ -104,15 +104,33 @@ pub async fn read_file(
         return Err(Error::TooLarge(format!("{} has more than {bytes_max} bytes", shown(name))));
     }
     let mut content = Vec::new();
+    read_files(source, manifest, |entry| entry.name == name, |_, bytes| content.extend_from_slice(bytes))
+        .await?;
+    Ok(Some(content))
+}
+
+/// Passes the bytes of some files to `take`, one file after the other and one pack at a time.
+pub async fn read_files(
+    source: &dyn ReadPacks,
+    manifest: &Manifest,
+    is_wanted: impl Fn(&Entry) -> bool,
+    mut take: impl FnMut(&Entry, &[u8]),
+) -> Result<(), Error> {
     for Piece { origin, spans } in pack_pieces(manifest) {
-        let at = spans.iter().position(|span| span.file == number);
-        if let (Origin::Pack(pack), Some(at)) = (origin, at) {
-            let start: usize = spans[..at].iter().map(|span| span.bytes).sum();
-            let packed = read_pack(source, pack).await?;
-            content.extend_from_slice(&packed[start..start + spans[at].bytes]);
+        let Origin::Pack(pack) = origin else { continue };
+        if !spans.iter().any(|span| is_wanted(&manifest.entries[span.file])) {
+            continue;
+        }
+        let mut packed = read_pack(source, pack).await?;
+        for span in spans {
+            let bytes = packed.split_to(span.bytes);
+            let entry = &manifest.entries[span.file];
+            if is_wanted(entry) {
+                take(entry, &bytes);
+            }
         }
     }
-    Ok(Some(content))
+    Ok(())
 }
 
 /// Maps each pack to the files that it has bytes of. The manifest was checked to have as many bytes in both.

@@ -30,7 +30,7 @@ mod upload;
 
 pub use bucket::{Bucket, BucketSecret};
 pub use client::{Client, Hub, RemoteTree, Upload};
-pub use download::{download, download_exactly, read_file};
+pub use download::{download, download_exactly, read_file, read_files};
 pub use entry::{Content, Entry};
 pub use error::Error;
 pub use manifest::{BucketObject, Manifest, packs_of, store_listing};

@@ -8,6 +8,7 @@ mod walk;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use crate::entry::{ENTRIES_MAX, Entry};
@@ -52,6 +53,8 @@ pub struct Scan {
     pub(crate) found: Vec<Found>,
     /// Sockets, devices and links that leave the folder, as names that are safe to print.
     pub left_out: Vec<String>,
+    /// The outermost files and folders that ignore files exclude, safe to print. A folder's name ends with a slash.
+    pub ignored: Vec<String>,
     /// The links that were replaced by their targets, as `NAME -> TARGET`, safe to print.
     pub followed: Vec<String>,
     /// The reasons why the choice of files may be wrong.
@@ -87,6 +90,13 @@ impl Scan {
             return Err(rules.refuse(&size(rules.bytes_max), &scan.largest_parts(rules.bytes_max)));
         }
         Ok(scan)
+    }
+
+    /// Treats a file as ignored, under each name that it has in the folder.
+    pub fn ignore(&mut self, file: &Path) {
+        let Ok(seen) = file.metadata() else { return };
+        let names = self.found.extract_if(.., |found| found.inode == (seen.dev(), seen.ino()));
+        self.ignored.extend(names.map(|found| shown(&found.entry.name)));
     }
 
     /// The entries, sorted by name.

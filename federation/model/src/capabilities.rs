@@ -27,6 +27,8 @@ pub enum Capability {
     Files,
     /// Its pods fetch and store large files themselves, so the agent needs no room for them.
     DirectFiles,
+    /// It reads the outputs of pods while they run.
+    LiveOutputs,
 }
 
 /// A set of capabilities. It keeps the bits of newer agents.

@@ -64,6 +64,7 @@ mod node_labels;
 mod nodes;
 mod notifier;
 mod object;
+mod output_slots;
 mod pack;
 mod placement_spec;
 pub mod quantity;

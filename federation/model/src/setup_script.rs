@@ -32,6 +32,26 @@ $part}") 2>/dev/null || continue
 }
 "#;
 
+/// Puts a virtual environment in front of a machine's own Python, if the member asks for that. It sees the machine's packages,
+/// and takes those that pip installs. `PYTHONPATH` shows them to programs such as torchrun, which name the machine's interpreter.
+const OWN_PYTHON: &str = r##"if [ -n "${MUSTER_VENV-}" ] && command -v python3 >/dev/null; then
+  if muster_packages=$(python3 -I -c '
+import pathlib, site, sys, venv
+home = pathlib.Path(sys.argv[1])
+venv.create(home, system_site_packages=sys.prefix == sys.base_prefix, symlinks=True)
+packages = next(home.glob("lib/*/site-packages"))
+(packages / "machine.pth").write_text("".join("import site; site.addsitedir(%r)\n" % path for path in site.getsitepackages()))
+for name in "pip", "pip3", "pip3.%d" % sys.version_info[1]:
+    (home / "bin" / name).write_text("#!/bin/sh\nexec \"${0%/*}/python\" -m pip \"$@\"\n")
+    (home / "bin" / name).chmod(0o755)
+print(packages)' "$MUSTER_VENV"); then
+    export PATH="$MUSTER_VENV/bin:$PATH" PYTHONPATH="${PYTHONPATH:+$PYTHONPATH:}$muster_packages"
+  else
+    export PIP_REQUIRE_VIRTUALENV=1
+  fi
+fi
+"##;
+
 /// Runs the script in `$1`, and then the other arguments. They are saved first, because a script can change `$@`.
 const RUN: &str = r#"muster_check() { return "$1"; }
 muster_guard() { trap 'muster_ended $?' EXIT; return "$1"; }
@@ -59,6 +79,6 @@ eval "$muster_command"
 pub fn setup_words(script: &str) -> Vec<String> {
     let add_checks =
         if mutant!(setup_lines_are_not_checked) { "muster_add_checks() { cat; }\n" } else { ADD_CHECKS };
-    let code = format!("{add_checks}{RUN}");
+    let code = format!("{OWN_PYTHON}{add_checks}{RUN}");
     ["/bin/sh", "-c", CHOOSE_SHELL, &code, script].map(str::to_owned).into()
 }

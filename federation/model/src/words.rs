@@ -32,6 +32,7 @@ words! {
         Programs: "programs", Images: "images", AllPodFields: "allPodFields", Limits: "limits", Isolation: "isolation",
         SeveralNodes: "severalNodes", NodeControl: "nodeControl", GpuVendors: "gpuVendors", Exec: "exec", Files: "files",
         DirectFiles: "directFiles",
+        LiveOutputs: "liveOutputs",
     }
     CostKind {
         Compute: "compute",

@@ -13,13 +13,16 @@ use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::Agent;
+use crate::answers::Purpose;
 use crate::backend::{self, Backend, ContainerState, ContainerStatus, FileAgent, ObservedPod};
 use crate::checkpoint_dir::Checkpoints;
 use crate::config::AgentConfig;
 use crate::data::{Cache, DataFolder, DataId, Item, Trees, User};
 use crate::dial::Replica;
 use crate::events::{Events, News};
-use crate::outputs::Outputs;
+use crate::hub_calls::OutputsCall;
+use crate::outputs::{Outputs, Readers};
+use crate::pod_template;
 use crate::pods::{machine_id, observation};
 use crate::store::{Store, StoreRoute};
 
@@ -28,6 +31,7 @@ pub(super) struct Files {
     pub(super) trees: Trees,
     pub(super) outputs: Outputs,
     pub(super) checkpoints: Checkpoints,
+    readers: Readers,
     /// The work on the folders of Pods whose programs have exited.
     exits: BTreeMap<PodId, AbortOnDropHandle<()>>,
     route: StoreRoute,
@@ -82,6 +86,7 @@ impl Files {
             trees: Trees::new(cache, store),
             outputs,
             checkpoints,
+            readers: Readers::default(),
             exits: BTreeMap::new(),
             route,
             events: events.clone(),
@@ -92,6 +97,7 @@ impl Files {
     pub(super) fn forget(&mut self, pod: PodId) {
         self.exits.remove(&pod);
         self.checkpoints.forget(pod);
+        self.readers.forget(pod);
     }
 
     /// Notes the exit of a pod's first container, after which its folder must not count as settled.
@@ -130,6 +136,22 @@ impl Agent {
     pub(super) fn start_pod(&mut self, start: &PodStart) {
         let restore = self.machine.pod(start.id).and_then(|view| self.files.checkpoints.start(&view));
         self.pods.start(start, restore);
+    }
+
+    /// Answers the hub's question about the outputs of a running pod.
+    pub(super) fn read_outputs(&mut self, call: OutputsCall) {
+        let OutputsCall { request, outbox } = call;
+        let mut readable = self
+            .machine
+            .live_pods()
+            .filter(|view| view.attempt.spec.has_outputs() && !self.files.outputs.holds(view.id));
+        let view = readable
+            .find(|view| *view.attempt.job.namespace == *request.namespace && view.name() == request.pod);
+        let answer = view.map(|view| self.files.readers.ask(&view, request.part, &self.backend));
+        self.answers.begin(Purpose::Outputs, outbox, request.request, async move |reply| {
+            reply.send(answer.ok_or_else(Readers::not_running)?.await?).await;
+            Ok(())
+        });
     }
 
     /// Stores a Pod's last checkpoint and its large outputs, while its helper still runs.
@@ -173,6 +195,9 @@ impl Agent {
 
     /// Stops a pod. A fence also ends the wait for its outputs.
     pub(super) fn stop_pod(&mut self, pod: PodId, grace: DurationMs, reason: PodStop) {
+        let own =
+            self.machine.pod(pod).and_then(|view| pod_template::own_grace(view.attempt, view.pod.index));
+        let grace = own.map_or(grace, |own| own.min(grace));
         if reason == PodStop::Fenced {
             self.files.exits.remove(&pod);
         }
@@ -218,6 +243,8 @@ impl Agent {
         let phase = self.machine.phase(pod.epoch);
         let is_fenced = matches!(phase, Some(Phase::Ending(ending)) if ending.stop == PodStop::Fenced);
         let checkpoint = self.files.checkpoints.end_is_released(pod);
+        // The folder is about to move, and would look empty.
+        self.files.readers.forget(pod);
         view.pod.is_live() && !is_fenced && self.files.outputs.hold(&view, end, containers, checkpoint)
     }
 

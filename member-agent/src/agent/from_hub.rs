@@ -54,6 +54,7 @@ impl Agent {
                 self.answers
                     .begin(Purpose::Eviction, outbox, request.request, |_reply| evict(request, pod, backend));
             }
+            Event::Outputs(call) => self.read_outputs(*call),
             Event::Gateways(gateways) => self.tunnels.learn(gateways),
             Event::More { session, request, chunks } => self.answers.more(session, request, chunks),
             Event::Cancel { session, request } => {

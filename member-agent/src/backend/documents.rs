@@ -13,11 +13,13 @@ pub use muster_proto::federation::{DocumentKind, PodDocument};
 pub struct Documents {
     objects: Arc<Vec<PodDocument>>,
     pod_security: Arc<PodSecurity>,
+    /// The MLflow server of the job's namespace.
+    pub(crate) mlflow_uri: Option<String>,
 }
 
 impl Documents {
     pub fn new(documents: Vec<PodDocument>) -> Documents {
-        Documents { objects: Arc::new(documents), pod_security: Arc::default() }
+        Documents { objects: Arc::new(documents), ..Documents::default() }
     }
 
     pub fn with_pod_security(self, pod_security: PodSecurity) -> Documents {

@@ -29,6 +29,8 @@ mod pod;
 pub(crate) mod port_variable;
 pub mod process;
 pub mod simulated;
+mod team_cache;
+mod variables;
 
 pub use documents::{DocumentKind, Documents, PodDocument};
 pub use error::{BackendError, RefusalReason};
@@ -45,7 +47,9 @@ pub(crate) use pod::is_ready;
 pub use pod::{
     Gang, HeadlessService, ObservedPod, PodData, PodFiles, PodId, PodSpec, PodState, Started, Stop,
 };
+pub use team_cache::TeamCache;
 use tokio::sync::watch;
+pub(crate) use variables::Variables;
 
 pub use crate::shim::deadline::FenceGrant;
 pub use crate::shim::protocol::StopReason;

@@ -58,6 +58,7 @@ pub(crate) async fn open_backend(spec: &ClusterSpec, opening: &Opening<'_>) -> a
             log_cap_bytes: ProcessConfig::LOG_CAP_BYTES,
             isolation: IsolationRequest::Auto,
             uid_range: opening.uid_range,
+            team_cache_bytes: opening.extras.team_cache.bytes,
         })?)),
         BackendKind::Simulated => {
             Opened::Here(Arc::new(SimulatedBackend::open(state, Arc::new(SystemClock))?))

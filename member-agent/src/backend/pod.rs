@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::documents::Documents;
 use super::files::PodCheckpoint;
+use super::variables::Variables;
 pub use crate::data::PodData;
 use crate::shim::deadline::FenceGrant;
 use crate::shim::protocol::StopReason;
@@ -92,6 +93,11 @@ pub struct PodFiles {
 impl PodSpec {
     pub(crate) fn checkpoint(&self) -> Option<&PodCheckpoint> {
         self.files.as_ref()?.checkpoint.as_ref()
+    }
+
+    /// Returns the variables of the first container.
+    pub(crate) fn program_variables(&mut self) -> Option<Variables<'_>> {
+        Variables::of_all(&mut self.template, &self.documents).into_iter().next()
     }
 
     /// Whether a user created it as a Pod. The pods of other jobs have a suffix after the job's name.

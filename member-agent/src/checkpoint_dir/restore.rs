@@ -39,7 +39,7 @@ pub(super) async fn restore(slot: Slot, pod: PodId) -> Result<Restore, String> {
             },
             Err(error) => error,
         };
-        let message = format!("the checkpoint is not here yet: {cause}");
+        let message = format!("its member keeps trying to restore the checkpoint: {cause}");
         slot.shared.events.tell(News::StartWaits { pod, reason: DATA_MISSING, message });
         tokio::time::sleep(ASK_AGAIN).await;
     }

@@ -20,9 +20,12 @@ use crate::backend::Capability;
 
 /// A kubelet reports an exit late. A folder must not settle in that time.
 const STATUS_LAG: Duration = Duration::from_secs(2);
-/// The least pause between two looks, and its share per file. The latter keeps a large folder below 1 % of a core.
+/// The least pause between two looks, and its share per file.
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_PER_ENTRY: Duration = Duration::from_micros(500);
+/// A look takes about 13 µs per file, half of it in the kernel. These longer pauses keep a quiet folder below 1 % of a core.
+const QUIET_FACTOR: u32 = 5;
+const QUIET_PAUSE_MAX: Duration = Duration::from_secs(30);
 /// The longest pause after a failed upload.
 const RETRY_PAUSE: Duration = Duration::from_secs(60);
 /// A slot without a checkpoint for so many intervals is reported.
@@ -155,8 +158,12 @@ impl Saver {
             self.uploader.judge.stored = Contents::of(entries.cloned());
         }
         let evidence = Evidence::Settled(look.began);
-        let prepared = self.uploader.prepare(pods, &look, evidence).await?;
-        Ok(self.uploader.commit(prepared).await?)
+        let prepared = self.uploader.prepare(pods, &look, evidence).await;
+        let is_stopping = pods.values().any(|pod| pod.stop_by.is_some());
+        if matches!(prepared, Err(Failure::Obstacle(Obstacle::NothingNew))) && !is_stopping {
+            self.next_look = self.next_look.max(Instant::now() + QUIET_PAUSE_MAX.min(rest * QUIET_FACTOR));
+        }
+        Ok(self.uploader.commit(prepared?).await?)
     }
 
     /// Names a pod whose files a checkpoint would lack.

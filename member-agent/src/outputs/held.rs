@@ -198,17 +198,7 @@ fn stored_exit_code(end: &PodEnd) -> Option<i32> {
 
 /// Returns the pod's place in its job.
 fn slot(attempt: &DesiredAttempt, index: Option<u32>, name: &str) -> String {
-    let slot = match (index, attempt.spec.child_of(index)) {
-        (Some(index), Some((child, _))) => {
-            let job = &attempt.job.name;
-            let name = attempt.spec.child_name(job, &child);
-            let own = name.strip_prefix(&format!("{job}-")).unwrap_or(&name);
-            format!("{own}-{}", index - child.pods.start)
-        }
-        (Some(index), None) => index.to_string(),
-        (None, _) => name.to_owned(),
-    };
-    slot.replace(|c: char| !c.is_ascii_alphanumeric(), "-")
+    attempt.spec.output_slot(&attempt.job.name, index, name)
 }
 
 #[cfg(test)]

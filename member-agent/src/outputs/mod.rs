@@ -12,6 +12,9 @@ mod draft;
 mod held;
 mod in_place;
 mod kept;
+mod live;
+mod live_curves;
 mod upload;
 
 pub(crate) use held::Outputs;
+pub(crate) use live::Readers;

@@ -26,6 +26,8 @@ pub const WORK_FOLDER: &str = "work";
 pub const OUTPUTS_FOLDER: &str = "outputs";
 /// The folder of the pod's volumes.
 pub const VOLUMES_FOLDER: &str = "volumes";
+/// The folder for files that Muster redirects, and deletes at the pod's end.
+pub const SCRATCH_FOLDER: &str = "scratch";
 /// The folder that containers with mounts have as their root.
 pub const ROOT_FOLDER: &str = "root";
 /// The control socket.
@@ -92,7 +94,7 @@ pub struct ShimSpec {
     /// `PodSpec.activeDeadlineSeconds`).
     #[serde(default)]
     pub active_deadline_ms: Option<u64>,
-    /// The folders of its datasets, which stay visible to a pod with its own user.
+    /// The folders of its datasets and its cache, which stay visible to a pod with its own user.
     #[serde(default)]
     pub datasets: Vec<PathBuf>,
     /// The containers of a Deployment's replica. Other pods have none.

@@ -14,7 +14,7 @@ use nix::sys::prctl;
 use nix::sys::stat::{Mode, umask};
 use nix::unistd::{Gid, Uid, setfsgid, setfsuid, setgid, setgroups, setuid};
 
-use super::spec::{OUTPUTS_FOLDER, VOLUMES_FOLDER, WORK_FOLDER};
+use super::spec::{OUTPUTS_FOLDER, SCRATCH_FOLDER, VOLUMES_FOLDER, WORK_FOLDER};
 
 const NONE: Option<&str> = None;
 
@@ -41,7 +41,7 @@ impl Drop for FileAccess {
 pub(crate) fn prepare(uid: u32, datasets: &[PathBuf]) -> io::Result<()> {
     setgroups(&[])?;
     umask(Mode::from_bits_truncate(0o022));
-    for folder in [WORK_FOLDER, OUTPUTS_FOLDER, VOLUMES_FOLDER].map(Path::new) {
+    for folder in [WORK_FOLDER, OUTPUTS_FOLDER, SCRATCH_FOLDER, VOLUMES_FOLDER].map(Path::new) {
         if folder.exists() {
             give(folder, uid)?;
         }

@@ -63,6 +63,7 @@ impl ProcessWorld {
             log_cap_bytes: 256 * 1024,
             isolation,
             uid_range: None,
+            team_cache_bytes: 1 << 20,
         };
         ProcessWorld { config, _state: state }
     }

@@ -19,6 +19,8 @@ pub struct AttemptDocuments {
     /// The documents that the attempt's template references.
     pub documents: Vec<PodDocument>,
     pub pod_security: PodSecurity,
+    /// The MLflow server of the job's namespace.
+    pub mlflow_uri: Option<String>,
 }
 
 /// What the Pod Security labels of a job's namespace mean for an attempt.
@@ -92,6 +94,7 @@ impl From<&AttemptDocuments> for pb::AttemptDocuments {
     fn from(attempt: &AttemptDocuments) -> Self {
         let mut wire = Self {
             epoch: attempt.epoch.0,
+            mlflow_uri: attempt.mlflow_uri.clone(),
             pod_security_labels: attempt.pod_security.labels.clone().into_iter().collect(),
             pod_security_refusal: attempt.pod_security.refusal.clone().unwrap_or_default(),
             ..Self::default()
@@ -124,7 +127,7 @@ impl TryFrom<pb::AttemptDocuments> for AttemptDocuments {
             labels: attempt.pod_security_labels.into_iter().collect(),
             refusal: Some(attempt.pod_security_refusal).filter(|refusal| !refusal.is_empty()),
         };
-        Ok(Self { epoch: Epoch(attempt.epoch), documents, pod_security })
+        Ok(Self { epoch: Epoch(attempt.epoch), documents, pod_security, mlflow_uri: attempt.mlflow_uri })
     }
 }
 

@@ -52,6 +52,8 @@ pub enum HubMessage {
     Nodes(NodesRequest),
     /// Evicts a pod, unless its cluster refuses the eviction.
     Evict(EvictRequest),
+    /// Reads the outputs of a running pod, as chunks tagged with the request number.
+    Outputs(pb::OutputsRequest),
     /// Run a command in a pod: dial an exec call for it.
     Exec(ExecRequest),
     /// The documents that these attempts' templates reference. Sent before the attempts, and again on every change.
@@ -128,6 +130,7 @@ impl From<&HubMessage> for pb::HubMessage {
                 Body::Nodes(pb::NodesRequest { request, name, unschedulable, terminated })
             }
             HubMessage::Evict(request) => Body::Evict(request.into()),
+            HubMessage::Outputs(request) => Body::Outputs(request.clone()),
             HubMessage::More { request, chunks } => {
                 Body::More(pb::MoreChunks { request: *request, chunks: *chunks })
             }
@@ -194,6 +197,7 @@ impl TryFrom<pb::HubMessage> for HubMessage {
             Body::More(pb::MoreChunks { request, chunks }) => {
                 return Ok(HubMessage::More { request, chunks });
             }
+            Body::Outputs(request) => return Ok(HubMessage::Outputs(request)),
             Body::Cancel(cancel) => return Ok(HubMessage::Cancel { request: cancel.request }),
             Body::Leader(hint) => return Ok(HubMessage::LeaderHint { addresses: hint.addresses }),
             Body::Faults(faults) => {

@@ -210,7 +210,7 @@ fn documents() -> AttemptDocuments {
     ];
     let labels = [("pod-security.kubernetes.io/enforce".to_owned(), "baseline".to_owned())].into();
     let pod_security = super::PodSecurity { labels, refusal: Some("privileged".to_owned()) };
-    AttemptDocuments { epoch: Epoch(7), documents, pod_security }
+    AttemptDocuments { epoch: Epoch(7), documents, pod_security, mlflow_uri: Some("http://mlflow".into()) }
 }
 
 fn mirror() -> PodMirror {

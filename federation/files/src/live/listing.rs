@@ -1,6 +1,9 @@
 //! A folder that a program may change at any time, and its entries at one moment.
 
+use std::path::PathBuf;
+
 use async_trait::async_trait;
+use bytes::Bytes;
 
 use crate::client::Upload;
 use crate::entry::Entry;
@@ -37,6 +40,9 @@ pub type Sent = Option<Vec<Pack>>;
 pub trait Folder: Send + Sync {
     /// Lists the folder. A missing one is empty.
     async fn list(&self) -> Result<Listing, Error>;
+
+    /// Reads up to 1 MiB of a file. One that is gone, or is no regular file, has no bytes.
+    async fn read(&self, name: PathBuf, offset: u64) -> Result<Bytes, Error>;
 
     /// Stores the packs of each run.
     async fn send(&self, runs: Vec<Run>, upload: &Upload) -> Result<Vec<Sent>, Error>;

@@ -8,7 +8,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -27,6 +27,7 @@ use crate::pack::{PACK_BYTES_MAX, Pack, WritePacks, blocking};
 
 /// Packs in flight. With `PACK_BYTES_MAX` this bounds the memory.
 const PARALLEL: usize = 6;
+const PART_BYTES: u64 = 1 << 20;
 
 /// The place of a live folder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,6 +54,19 @@ impl Folder for LocalFolder {
     async fn list(&self) -> Result<Listing, Error> {
         let folder = self.clone();
         blocking(move || folder.walk()).await
+    }
+
+    async fn read(&self, name: PathBuf, offset: u64) -> Result<Bytes, Error> {
+        let is_inside = name.components().all(|part| matches!(part, Component::Normal(_)));
+        if !is_inside && !mutant!(live_reads_leave_the_folder) {
+            return Err(Error::invalid(format!("{} is no name within the folder", shown(&name))));
+        }
+        let folder = self.clone();
+        blocking(move || match folder.read_part(&name, offset) {
+            Err(error) if !is_gone(&error) => Err(folder.error(&name, error)),
+            read => Ok(read.unwrap_or_default().into()),
+        })
+        .await
     }
 
     async fn send(&self, runs: Vec<Run>, upload: &Upload) -> Result<Vec<Sent>, Error> {
@@ -97,7 +111,7 @@ impl LocalFolder {
     ) -> Result<(usize, Option<Pack>), Error> {
         let folder = self.clone();
         let number = piece.number;
-        let Some((pack, bytes)) = blocking(move || folder.read(&piece)).await? else {
+        let Some((pack, bytes)) = blocking(move || folder.read_piece(&piece)).await? else {
             return Ok((number, None));
         };
         target.write(&[(pack, bytes)]).await?;
@@ -105,7 +119,7 @@ impl LocalFolder {
     }
 
     /// Returns `None` if a file is no longer the listed one.
-    fn read(&self, piece: &Piece) -> Result<Option<(Pack, Bytes)>, Error> {
+    fn read_piece(&self, piece: &Piece) -> Result<Option<(Pack, Bytes)>, Error> {
         let mut bytes = Vec::new();
         for file in piece.run.iter() {
             match self.append(file, piece.offset, &mut bytes) {
@@ -115,6 +129,16 @@ impl LocalFolder {
             }
         }
         Ok(Some((Pack::of(&bytes), bytes.into())))
+    }
+
+    fn read_part(&self, name: &Path, offset: u64) -> io::Result<Vec<u8>> {
+        let mut file = self.open(name, OFlag::O_NONBLOCK)?;
+        let mut bytes = Vec::new();
+        if file.metadata()?.is_file() {
+            file.seek(SeekFrom::Start(offset))?;
+            file.take(PART_BYTES).read_to_end(&mut bytes)?;
+        }
+        Ok(bytes)
     }
 
     /// Reads at most one pack of a file. Returns whether the file was unchanged.

@@ -100,6 +100,10 @@ impl Folder for PipedFolder {
         Ok(listing)
     }
 
+    async fn read(&self, name: PathBuf, offset: u64) -> Result<Bytes, Error> {
+        self.run(Order::Read { folder: self.place.clone(), name, offset }, &[], Access::None).await
+    }
+
     async fn send(&self, runs: Vec<Run>, upload: &Upload) -> Result<Vec<Sent>, Error> {
         let order = Order::Send(self.place.clone());
         let sent =

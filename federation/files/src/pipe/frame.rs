@@ -33,6 +33,11 @@ pub(super) enum ToHelper {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Order {
     List(LocalFolder),
+    Read {
+        folder: LocalFolder,
+        name: PathBuf,
+        offset: u64,
+    },
     /// The body has the runs.
     Send(LocalFolder),
     Fetch {

@@ -116,6 +116,7 @@ impl Helper {
                 *known = listing.entries;
                 Ok(encoded)
             }
+            Order::Read { folder, name, offset } => Ok(folder.read(name, offset).await?.into()),
             Order::Send(folder) => {
                 Ok(frame::encode_sent(&folder.send_to(frame::decode_runs(body)?, self).await?))
             }

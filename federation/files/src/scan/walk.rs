@@ -39,7 +39,14 @@ pub(super) fn list(folder: PathBuf, rules: Rules, environment: Environment<'_>) 
     let mut warnings = Vec::new();
     let ignores = rules.ignores.then(|| Ignores::above(&folder, environment, &mut warnings));
     let top = Visit { name: PathBuf::new(), path: folder.clone(), ignores, trail: Vec::new() };
-    let scan = Scan { folder, found: Vec::new(), left_out: Vec::new(), followed: Vec::new(), warnings };
+    let scan = Scan {
+        folder,
+        found: Vec::new(),
+        left_out: Vec::new(),
+        ignored: Vec::new(),
+        followed: Vec::new(),
+        warnings,
+    };
     let mut walk = Walk { scan, rules, environment, pending: vec![top], searched: Vec::new() };
     while let Some(visit) = walk.pending.pop() {
         walk.visit(visit)?;
@@ -59,6 +66,9 @@ impl Walk<'_> {
                 visit.ignores.as_ref().map_or(Verdict::Send, |rules| rules.judge(&item.path(), is_folder));
             if verdict != Verdict::Skip {
                 self.add(&visit, visit.name.join(item.file_name()), item.path(), verdict)?;
+            } else if item.file_name() != ".git" && self.scan.ignored.len() < self.rules.entries_max {
+                let name = shown(&visit.name.join(item.file_name()));
+                self.scan.ignored.push(if is_folder { name + "/" } else { name });
             }
             if self.scan.found.len() + self.scan.left_out.len() > self.rules.entries_max {
                 let excess = format!("{} files", self.rules.entries_max);

@@ -37,6 +37,14 @@ fn a_folder_that_becomes_a_link_is_not_followed() {
 }
 
 #[test]
+fn a_read_stays_within_the_folder() {
+    let base = folder(&[("out/log", "public"), ("private/log", "secret")]);
+    symlink("../private", base.path().join("out/link")).unwrap();
+    let read = |name: &str| run(live(&base).read(name.into(), 1)).unwrap_or_default();
+    assert_eq!(["log", "../private/log", "link/log"].map(read), ["ublic", "", ""]);
+}
+
+#[test]
 fn a_listing_becomes_a_tree_that_takes_one_more_file() {
     let base = folder(&[("out/a/1", "x"), ("out/a/2", "y"), ("out/a.b", "z"), ("out/z/3", "w")]);
     let large = noise(1, crate::PACK_BYTES_MAX + 5);
@@ -64,8 +72,8 @@ fn a_listing_becomes_a_tree_that_takes_one_more_file() {
 
 #[test]
 fn mutants_are_caught() {
-    muster_model::mutants::assert_each_is_caught(&[(
-        "live_folders_follow_links",
-        a_folder_that_becomes_a_link_is_not_followed,
-    )]);
+    muster_model::mutants::assert_each_is_caught(&[
+        ("live_folders_follow_links", a_folder_that_becomes_a_link_is_not_followed),
+        ("live_reads_leave_the_folder", a_read_stays_within_the_folder),
+    ]);
 }

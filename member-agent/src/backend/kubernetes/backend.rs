@@ -48,6 +48,11 @@ pub struct PodExtras {
     pub dataset_volume: Option<Value>,
     /// The namespaces that the agent may use; empty: all.
     pub namespaces: Vec<String>,
+    /// The variables of the site, on every backend.
+    pub env: std::collections::BTreeMap<String, String>,
+    /// The contents of the files that these variables name, by variable.
+    pub site_files: std::collections::BTreeMap<String, bytes::Bytes>,
+    pub team_cache: crate::backend::TeamCache,
 }
 
 /// Runs pods on a cluster. Clones share everything.
@@ -78,7 +83,7 @@ impl KubernetesBackend {
         outage: watch::Sender<bool>,
         owner: &str,
         state: &Path,
-        PodExtras { fence, dataset_volume, namespaces }: PodExtras,
+        PodExtras { fence, dataset_volume, namespaces, team_cache, site_files, .. }: PodExtras,
     ) -> Result<KubernetesBackend, ConnectError> {
         let marks = Marks::open(state).map_err(ConnectError::State)?;
         let view = Arc::new(View::new(owner));
@@ -114,6 +119,8 @@ impl KubernetesBackend {
             fencing,
             dataset_volume,
             helper_image,
+            team_cache,
+            site_files,
             calls,
             owner: owner.to_owned(),
             view,
@@ -215,6 +222,7 @@ impl Backend for KubernetesBackend {
             .capabilities()
             .with(Capability::Files, self.files_refusal().is_none())
             .with(Capability::DirectFiles, self.files_refusal().is_none())
+            .with(Capability::LiveOutputs, self.files_refusal().is_none())
     }
 
     fn can_fence(&self) -> bool {

@@ -151,6 +151,11 @@ impl ClusterDocuments {
         Ok(warnings)
     }
 
+    pub(super) async fn has_claim(&self, namespace: &str, name: &str) -> bool {
+        let claims = Api::<PersistentVolumeClaim>::namespaced(self.calls.client.clone(), namespace);
+        matches!(within(claims.get_metadata_opt(name)).await, Ok(Some(_)))
+    }
+
     /// Schedules garbage collection after a Pod's removal.
     pub(super) fn pod_went(&self) {
         self.stale.store(true, Ordering::SeqCst);

@@ -38,6 +38,8 @@ pub(super) struct Inner {
     pub(super) fencing: watch::Receiver<Fencing>,
     /// The Pod volume for the dataset folder.
     pub(super) dataset_volume: Option<Value>,
+    pub(super) team_cache: crate::backend::TeamCache,
+    pub(super) site_files: std::collections::BTreeMap<String, bytes::Bytes>,
     /// The image of the helpers that copy files.
     pub(super) helper_image: Option<String>,
     pub(super) doorbell: contact::Doorbell,

@@ -66,6 +66,7 @@ mod reader;
 mod renewal;
 mod requests;
 mod signals;
+mod site_files;
 mod start;
 #[cfg(test)]
 mod start_tests;
@@ -92,6 +93,7 @@ pub use inventory::{ClusterNodes, Inventory};
 pub(crate) use leader_election::LeaderElection;
 pub use notices::taint_node;
 pub use reader::ClusterReader;
+pub use site_files::SITE_FOLDER;
 
 /// Converts a Pod in API server JSON to the machine's observation, for cluster simulations. Returns `None` if the value
 /// is not one of our Pods.

@@ -4,6 +4,7 @@
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
+use muster_model::JobFiles;
 use serde_json::Value;
 
 use super::calls::{CallError, NO_GRACE_SECONDS, Target};
@@ -12,7 +13,7 @@ use super::documents::names;
 use super::fenced::{forbidden, violates_pod_security};
 use super::fencing::{kept, with_user_of_image};
 use super::files::{
-    FolderCopy, KeeperUser, NO_IMAGE, add_files, copies, has_loader, keepers, request_storage,
+    FolderCopy, KeeperUser, NO_IMAGE, add_files, cache, copies, has_loader, keepers, request_storage,
 };
 use super::gang::give_service;
 use super::inner::{Inner, target};
@@ -20,9 +21,10 @@ use super::labels::POD;
 use super::manifest::{Fence, drop_product_selectors, intact, late_labels, manifest};
 use super::marks::Mark;
 use super::priority::{create_with_known_class, missing_class};
+use super::site_files;
 use super::status::Seen;
 use crate::backend::error::check_pod_security;
-use crate::backend::{BackendError, PodId, PodSpec, Started};
+use crate::backend::{BackendError, Documents, PodId, PodSpec, Started, team_cache};
 use crate::fence::Terms;
 
 /// A gated Pod.
@@ -49,10 +51,11 @@ impl Inner {
         if !self.view.node(&pod.node).is_some_and(|node| node.has_product_label) {
             drop_product_selectors(&mut pod.template);
         }
+        let mut started = Started { warnings: Box::pin(self.give_cache(&mut pod)).await? };
+        site_files::mount(&mut pod, &self.site_files)?;
         let fence = self.fence(&mut pod)?;
         let copies = copies(&pod, self.dataset_volume.as_ref());
         let manifests = self.manifests(&pod, fence.as_ref(), &copies).await?;
-        let mut started = Started::default();
         let Created { object, refusal } = match mark {
             Some(mark) => Created { object: self.marked(&pod, &mark).await?, refusal: None },
             None => {
@@ -63,7 +66,7 @@ impl Inner {
                     false => Some(self.documents.turn.lock().await),
                 };
                 let created = async {
-                    started.warnings = self.create_documents(&pod).await?;
+                    started.warnings.extend(self.create_documents(&pod).await?);
                     self.create_first_admitted(&pod, &manifests, &copies).await
                 };
                 let created = created.await;
@@ -81,6 +84,28 @@ impl Inner {
         }
         self.open_gate(&pod, &seen, fence.map(|fence| fence.terms), copies).await?;
         Ok(started)
+    }
+
+    /// Mounts the namespace's cache in a pod that wants it. If the cluster refuses the claim, the pod runs with a warning.
+    async fn give_cache(&self, pod: &mut PodSpec) -> Result<Vec<String>, BackendError> {
+        let mut warnings = Vec::new();
+        if !team_cache::is_wanted(pod) {
+            return Ok(warnings);
+        }
+        if let Some(claim) = cache::claim(&self.team_cache) {
+            self.calls.ensure_namespace(pod, &self.owner).await.map_err(CallError::of_start)?;
+            let namespace = &pod.identity.namespace;
+            warnings =
+                self.documents.apply_documents(namespace, &Documents::new(vec![claim.clone()])).await?;
+            // A claim that cannot be resized still serves, and so does one that an administrator has made.
+            if warnings.is_empty() || self.documents.has_claim(namespace, &claim.name).await {
+                cache::mount(pod);
+            }
+        }
+        if let Some(mut variables) = pod.program_variables() {
+            variables.set_default(JobFiles::CACHE_VARIABLE, "/tmp");
+        }
+        Ok(warnings)
     }
 
     /// Returns the warning for a pod whose outputs nothing collects.
@@ -151,6 +176,7 @@ impl Inner {
     ) -> Result<Value, BackendError> {
         let mut pod = pod.clone();
         add_files(&mut pod, copies, self.helper_image.as_deref(), keeper)?;
+        cache::give_to_keeper(&mut pod, &self.team_cache);
         // A Node with a device taint is assigned to jobs that need the device, so all of their pods must tolerate it.
         let tainted = self.view.tainted_devices(&pod.node);
         manifest(&pod, &self.owner, &tainted, fence, self.dataset_volume.as_ref())

@@ -25,6 +25,7 @@ use super::files;
 use super::gang_ports::{GangPorts, Port};
 use super::observation::{containers, exit_record, has_ended_for_good, observe, pod_has_ended};
 use super::probers::Probers;
+use super::team_caches::TeamCaches;
 use super::template::{self, ContainerPlan, Machine, PodPlan};
 use super::users::{UidRange, Users};
 use crate::backend::error::check_pod_security;
@@ -33,7 +34,7 @@ use crate::backend::log_stream::{Following, stream_log};
 use crate::backend::open_pods::OpenPods;
 use crate::backend::{
     Backend, BackendError, Exec, ExecOptions, LogOptions, LogStream, ObservedPod, PodFolder, PodId, PodSpec,
-    PodState, Started, Stop,
+    PodState, Started, Stop, team_cache,
 };
 use crate::shim::client;
 use crate::shim::clock::{Clock, SystemClock};
@@ -53,6 +54,8 @@ const LAUNCH_PATIENCE: Duration = Duration::from_secs(30);
 pub(super) const ANSWER_PATIENCE: Duration = Duration::from_secs(2);
 /// Open file limit, enough for common training programs. Capped at the current hard limit.
 const OPEN_FILES: u64 = 1 << 20;
+const FULL_CACHE: &str = "the namespace's cache is full, so this pod has an empty one; it is emptied when its pods have ended, and \
+                          teamCache.size in the member's entry sets its size";
 
 /// How to run a shim: `program args... --dir DIR`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,6 +77,8 @@ pub struct ProcessConfig {
     pub isolation: IsolationRequest,
     /// The users for namespaces. Without them, pods run as the agent's user.
     pub uid_range: Option<UidRange>,
+    /// The limit of each namespace's cache.
+    pub team_cache_bytes: u64,
 }
 
 impl ProcessConfig {
@@ -94,6 +99,7 @@ pub struct ProcessBackend {
     pub(super) gang_ports: GangPorts,
     pub(super) probers: Probers,
     users: Option<Users>,
+    caches: Arc<TeamCaches>,
     pub(super) disk: DiskWatch,
     pub(super) open: OpenPods,
 }
@@ -111,7 +117,18 @@ impl ProcessBackend {
         let gang_ports = GangPorts::open(&config.state)?;
         let open = OpenPods::new(folders.list()?);
         let users = config.uid_range.map(|range| Users::open(range, &config.state, isolation)).transpose()?;
+        let caches = TeamCaches::new(&config.state, config.team_cache_bytes)
+            .map_err(system("resolve the state folder"))?;
+        for pod in folders.list()? {
+            let dir = folders.of(&pod);
+            if matches!(exit_record(&dir), Ok(None))
+                && let Ok(spec) = ShimSpec::read(&dir)
+            {
+                caches.adopt(&pod, &spec.pod.namespace, &spec.datasets);
+            }
+        }
         Ok(ProcessBackend {
+            caches: Arc::new(caches),
             users,
             config,
             folders,
@@ -139,7 +156,8 @@ impl ProcessBackend {
 
     async fn start_pod(&self, pod: PodSpec) -> Result<Started, BackendError> {
         let id = pod.id.clone();
-        let prepared = self.blocking(move |backend| backend.prepare(pod)).await?;
+        let prepared = self.blocking(move |backend| backend.prepare(pod)).await;
+        let prepared = prepared.inspect_err(|_| self.caches.leave(&id))?;
         let dir = &prepared.dir;
         let started_before = dir.join(SHIM_FILE).exists() || exit_record(dir)?.is_some();
         if !started_before {
@@ -156,6 +174,7 @@ impl ProcessBackend {
     fn prepare(&self, mut pod: PodSpec) -> Result<Prepared, BackendError> {
         let (ports, servers) = self.reserve_ports(&mut pod)?;
         let work = self.folders.work(&pod.id);
+        let cache = self.give_cache(&mut pod)?;
         files::add_to_template(&mut pod, &work);
         let pod = &pod;
         let mut inherited = self.inherited.clone();
@@ -167,6 +186,9 @@ impl ProcessBackend {
         }
         let machine = Machine { inherited: &inherited, work: &work, can_mount: self.isolation.can_fence() };
         let mut plan = template::read(pod, &machine)?;
+        if cache.as_ref().is_some_and(|cache| cache.starts_with(files::scratch(&work))) {
+            plan.warnings.push(FULL_CACHE.to_owned());
+        }
         let (warnings, confidential) =
             (std::mem::take(&mut plan.warnings), std::mem::take(&mut plan.confidential));
         if let Ok(dir) = self.folders.existing(&pod.id) {
@@ -183,10 +205,31 @@ impl ProcessBackend {
         for container in plan.containers.iter().filter(|container| container.working_dir.starts_with(&work)) {
             std::fs::create_dir_all(&container.working_dir).map_err(system("make the working folder"))?;
         }
-        let spec = self.shim_spec(pod, plan, servers, !confidential.is_empty())?;
+        let mut spec = self.shim_spec(pod, plan, servers, !confidential.is_empty())?;
+        spec.datasets.extend(cache);
         let dir = self.folders.create(&pod.id, &spec)?;
         self.open.add(&pod.id);
         Ok(Prepared { dir, warnings, confidential, ports })
+    }
+
+    /// Returns the folder of the pod's cache, if it wants one. A cache that cannot be used costs time, but fails no job.
+    fn give_cache(&self, pod: &mut PodSpec) -> Result<Option<PathBuf>, BackendError> {
+        if !team_cache::is_wanted(pod) {
+            return Ok(None);
+        }
+        let shared = self.caches.enter(&pod.id, &pod.identity.namespace, self.user_of(pod)?);
+        let shared =
+            shared.inspect_err(|error| tracing::warn!(pod = %pod.id, %error, "cannot use the cache"));
+        let folder = shared
+            .unwrap_or_default()
+            .unwrap_or_else(|| files::scratch(&self.folders.work(&pod.id)).join("cache"));
+        std::fs::create_dir_all(&folder).map_err(system("make the pod's cache"))?;
+        team_cache::announce(pod, &folder.to_string_lossy());
+        Ok(Some(folder))
+    }
+
+    fn user_of(&self, pod: &PodSpec) -> Result<Option<u32>, BackendError> {
+        self.users.as_ref().map(|users| users.uid_of(&pod.identity.namespace)).transpose()
     }
 
     fn shim_spec(
@@ -199,7 +242,7 @@ impl ProcessBackend {
         let is_single = plan.containers.len() == 1;
         let default_limit = || disk::default_limit(&self.config.state).map_err(system("look at the disk"));
         let pod_bytes = plan.limits.pod_bytes.map_or_else(default_limit, Ok)?;
-        let user = self.users.as_ref().map(|users| users.uid_of(&pod.identity.namespace)).transpose()?;
+        let user = self.user_of(pod)?;
         Ok(ShimSpec {
             version: ShimSpec::VERSION,
             pod: pod.identity.clone(),
@@ -328,6 +371,7 @@ impl Backend for ProcessBackend {
         muster_model::Backend::Process
             .capabilities()
             .with(Capability::Isolation, self.config.uid_range.is_some())
+            .with(Capability::LiveOutputs, true)
     }
 
     fn can_fence(&self) -> bool {
@@ -364,6 +408,7 @@ impl Backend for ProcessBackend {
 
     fn recorded(&self, pod: &PodId) {
         files::delete_copy(self.folders.work(pod));
+        self.caches.leave(pod);
     }
 
     fn collect_outputs(&self, pod: PodId, into: PathBuf) -> BoxFuture<'_, Result<(), BackendError>> {

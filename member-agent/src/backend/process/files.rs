@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::backend::{BackendError, PodCheckpoint, PodFiles, PodFolder, PodSpec, Restore};
 use crate::file_tree;
-use crate::shim::spec::{OUTPUTS_FOLDER, WORK_FOLDER};
+use crate::shim::spec::{OUTPUTS_FOLDER, SCRATCH_FOLDER, WORK_FOLDER};
 
 /// The file beside a working folder that marks it as a copy from the store.
 const COPY_MARK: &str = "work-is-copy";
@@ -20,6 +20,11 @@ const CHECKPOINT_NOTE: &str = "checkpoint-dir";
 /// Returns the folder for outputs, beside the working folder.
 fn outputs(work: &Path) -> PathBuf {
     work.with_file_name(OUTPUTS_FOLDER)
+}
+
+/// Returns the folder for the pod's Python environment, and for a cache of its own.
+pub(super) fn scratch(work: &Path) -> PathBuf {
+    work.with_file_name(SCRATCH_FOLDER)
 }
 
 /// Adds the variables and the setup script to the first container of the template.
@@ -36,6 +41,10 @@ pub(super) fn add_to_template(pod: &mut PodSpec, work: &Path) {
     }
     if files.outputs.is_some() {
         own.push((JobFiles::OUTPUT_VARIABLE, outputs(work)));
+    }
+    // `muster run -i` runs its setup script through exec.
+    if !files.setup.is_empty() || container.contains_key("stdinOnce") {
+        own.push((JobFiles::VENV_VARIABLE, scratch(work).join("python")));
     }
     if let Some(checkpoint) = &files.checkpoint {
         own.push((CheckpointDir::VARIABLE, work.join(&checkpoint.path)));
@@ -64,6 +73,7 @@ pub(super) fn create(files: &PodFiles, work: &Path) -> Result<(), BackendError> 
             file_tree::copy(workdir, work)?;
             fs::write(work.with_file_name(COPY_MARK), "")?;
         }
+        fs::create_dir_all(scratch(work))?;
         if files.outputs.is_some() {
             fs::create_dir_all(outputs(work))?;
         }
@@ -111,6 +121,11 @@ fn within_pod(work: &Path, path: PathBuf) -> LocalFolder {
 
 /// Deletes an ended pod's copy of its working folder in the background. The mark goes last, so that the next agent can finish.
 pub(super) fn delete_copy(work: PathBuf) {
+    let scratch = scratch(&work);
+    if scratch.exists() {
+        // After a failure, it goes with the pod's folder.
+        tokio::task::spawn_blocking(move || file_tree::remove(&scratch));
+    }
     let mark = work.with_file_name(COPY_MARK);
     if !mark.exists() {
         return;

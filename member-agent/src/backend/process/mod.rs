@@ -31,6 +31,7 @@ mod probe_checks;
 mod probers;
 mod probes;
 mod references;
+mod team_caches;
 mod template;
 mod terminal;
 mod users;

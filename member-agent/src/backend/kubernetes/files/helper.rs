@@ -23,6 +23,7 @@ use anyhow::{Context, bail, ensure};
 use muster_files::live::LocalFolder;
 use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
 
+use super::cache::CacheUse;
 use super::inputs::staging_name;
 use super::stream::{self, Intake, Unreadable};
 use super::{FILES_PATH, MARKERS_PATH, OUTPUT};
@@ -193,8 +194,12 @@ impl Volumes {
     }
 
     fn keep(&self) {
+        let cache = CacheUse::of_keeper();
         while !self.markers.join(RELEASED).exists() {
             std::thread::sleep(LOOK_AGAIN);
+        }
+        if let Some(Err(error)) = cache.map(|cache| cache?.end()) {
+            eprintln!("the size of the cache is not checked: {error}");
         }
     }
 }

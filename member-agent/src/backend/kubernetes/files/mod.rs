@@ -9,6 +9,7 @@
 //! `template` adds the two helpers to a Pod, `helper` is their program, `stream` is the format of a folder on its way,
 //! and `state` reads their status. Nothing here calls the cluster; the agent's side is `courier`.
 
+pub(super) mod cache;
 mod helper;
 mod inputs;
 mod state;
