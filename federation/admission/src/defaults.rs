@@ -11,7 +11,7 @@ use muster_model::{Key, Object};
 use serde_json::{Value, json};
 
 use crate::metadata::meta_of;
-use crate::namespace::{complete_child, label, resume, set_limits, set_uid};
+use crate::namespace::{complete_child, label, resume, set_container_defaults, set_uid};
 use crate::verdict::Refusal;
 use crate::write::{Author, Base, Write};
 
@@ -39,7 +39,7 @@ pub fn complete(
         Base::New { uid, .. } => {
             copy_runtime(state, kind, &key.namespace, object);
             set_uid(object, *uid);
-            set_limits(state, kind, &key.namespace, object);
+            set_container_defaults(state, kind, &key.namespace, object);
             resume(state, kind, &key.namespace, object);
             canonicalize(&kind.resource, object);
             label(state, kind, &key.namespace, object);

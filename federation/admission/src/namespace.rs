@@ -1,10 +1,12 @@
-//! Gives a new object what its namespace prescribes: the defaults of its LimitRanges, and its queue.
+//! Gives a new object what its namespace prescribes: the defaults of its containers, and its queue.
 
 use std::sync::Arc;
 
 use muster_core::State;
-use muster_kubeapi::kinds::{NamespaceRules, StoredKind, label_with_queue, queue_name, resume_for_queue};
-use muster_model::{Object, Uid, mutant};
+use muster_kubeapi::kinds::{
+    NamespaceRules, StoredKind, add_team_settings, label_with_queue, queue_name, resume_for_queue,
+};
+use muster_model::{Key, Object, Uid, mutant};
 use serde_json::Value;
 
 use crate::metadata::meta_of;
@@ -13,7 +15,7 @@ use crate::metadata::meta_of;
 /// compares it later.
 pub fn complete_child(state: &State, kind: &StoredKind, namespace: &str, uid: Uid, object: &mut Value) {
     set_uid(object, uid);
-    set_limits(state, kind, namespace, object);
+    set_container_defaults(state, kind, namespace, object);
     enter_queue(state, kind, namespace, object);
 }
 
@@ -37,8 +39,11 @@ pub fn namespace_rules(state: &State) -> NamespaceRules<impl Fn(&str, &str) -> V
     NamespaceRules { level: state.feature_level(), list }
 }
 
-pub fn set_limits(state: &State, kind: &StoredKind, namespace: &str, object: &mut Value) {
+pub fn set_container_defaults(state: &State, kind: &StoredKind, namespace: &str, object: &mut Value) {
     namespace_rules(state).set_defaults(&kind.resource, namespace, object);
+    if let Some(namespace) = state.get(&Key::namespace(namespace)) {
+        add_team_settings(&kind.resource, object, namespace);
+    }
 }
 
 /// Resumes a job that was suspended for its queue, as files for Kueue expect.

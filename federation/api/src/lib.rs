@@ -22,6 +22,7 @@ pub mod chaos;
 pub mod checkpoints;
 pub mod common;
 pub mod cost;
+pub mod curves;
 pub mod files;
 pub mod fleet;
 pub mod forecast;

@@ -14,6 +14,7 @@ use crate::burst::{DestroyRequest, Destruction, PoolExplanation};
 use crate::chaos::{Approval, Fault, FaultList, FaultOrder, GameDayPlan, InjectRequest, PlanHashRequest};
 use crate::common::{Binary, Empty, NamespaceQuery, Success, SuccessStatus};
 use crate::cost::{CostQuery, CostReport};
+use crate::curves::{CurvesQuery, JobCurves, LiveFileQuery, LiveOutputs};
 use crate::files::{
     CheckpointList, CommitRequest, Import, ImportRequest, MissingPacks, OutputList, PackOffer,
     PrefetchRequest, SignedUrl, StoredTree, UploadRequest, UrlQuery,
@@ -84,6 +85,12 @@ routes! {
     OUTPUTS: GET "/muster/v1/namespaces/{namespace}/jobs/{name}/outputs", JobQuery, () => OK OutputList;
     /// Lists the stored checkpoints of a job with a checkpoint folder, also after its deletion.
     CHECKPOINTS: GET "/muster/v1/namespaces/{namespace}/jobs/{name}/checkpoints", JobQuery, () => OK CheckpointList;
+    /// Returns the scalars that a job's pods have logged in their outputs, also while they run.
+    CURVES: GET "/muster/v1/namespaces/{namespace}/jobs/{name}/curves", CurvesQuery, () => OK JobCurves;
+    /// Lists the outputs of a running pod.
+    LIVE_OUTPUTS: GET "/muster/v1/namespaces/{namespace}/pods/{name}/outputs", (), () => OK LiveOutputs;
+    /// Returns a part of a file among the outputs of a running pod.
+    LIVE_FILE: GET "/muster/v1/namespaces/{namespace}/pods/{name}/outputs/file", LiveFileQuery, () => OK Binary;
     /// Opens an upload, or opens it again. The client chooses its id: 32 random hexadecimal digits.
     OPEN_UPLOAD: PUT "/muster/v1/namespaces/{namespace}/uploads/{id}", (), UploadRequest => OK Success;
     /// Says which packs are missing and where to send them, and keeps the upload open.

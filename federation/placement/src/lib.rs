@@ -52,7 +52,7 @@ pub use reason::data::DataProblem;
 pub use reason::deadline::DeadlineOutlook;
 pub use reason::other_job::{MayName, OtherJob};
 pub use reason::queue::{Holder, QueueReport, Shortage};
-pub use reason::rejected::Rejected;
+pub use reason::rejected::{Rejected, Terms};
 pub use reason::smaller::{Dimension, SmallerRequest};
 pub use reason::split::{Limit, Part, Split};
 pub use reason::text::Bytes;

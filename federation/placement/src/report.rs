@@ -11,7 +11,7 @@ use crate::queue::hold::Hold;
 use crate::reason::deadline::DeadlineOutlook;
 use crate::reason::other_job::{MayName, OtherJob};
 use crate::reason::queue::QueueReport;
-use crate::reason::rejected::Rejected;
+use crate::reason::rejected::{Rejected, Terms};
 use crate::reason::smaller::SmallerRequest;
 use crate::reason::split::Split;
 use crate::reason::text::{Human, count};
@@ -229,17 +229,22 @@ impl PlacementReport {
 
     /// The smallest change that would admit it; `None` if it can be placed now.
     pub fn smallest_fix(&self) -> Option<String> {
+        self.smallest_fix_in(Terms::Fields)
+    }
+
+    /// The same in the user's own terms.
+    pub fn smallest_fix_in(&self, terms: Terms) -> Option<String> {
         if let Some(obstacle) = self.holding_queue().and_then(|queue| queue.obstacle.as_ref()) {
             return Some(obstacle.fix.clone());
         }
         let no_cluster = || "join one: `muster cluster join NAME`".to_owned();
         match (&self.obstacle, self.verdict) {
-            (Some(obstacle), _) => Some(obstacle.fix()),
+            (Some(obstacle), _) => Some(obstacle.fix_in(terms)),
             (None, Verdict::Now) => None,
             (None, _) if self.split.is_some() && self.clusters.iter().any(ClusterReport::is_feasible) => None,
             (None, _) => {
                 let fix = self.nearest().map_or_else(no_cluster, |(cluster, reason)| {
-                    format!("{}: {}", cluster.name, reason.fix())
+                    format!("{}: {}", cluster.name, reason.fix_in(terms))
                 });
                 Some(self.smaller.as_ref().map_or(fix.clone(), |smaller| format!("{smaller}; or on {fix}")))
             }

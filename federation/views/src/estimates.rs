@@ -1,7 +1,7 @@
 //! Words the forecast of a job's start.
 
 use muster_api::forecast::Estimate;
-use muster_forecast::estimate::{Interval, Outlook, Start, Unknown};
+use muster_forecast::estimate::{Basis, Interval, Outlook, Start, Unknown};
 use muster_model::{DurationMs, TimeMs};
 
 pub fn worded(outlook: &Outlook, interval: impl Fn(TimeMs) -> Interval, now: TimeMs) -> Estimate {
@@ -14,6 +14,16 @@ pub fn worded(outlook: &Outlook, interval: impl Fn(TimeMs) -> Interval, now: Tim
         },
         Outlook::Unknown(reason) => unknown(*reason),
     }
+}
+
+/// Words the forecast for a plan, which has a price of its own. The run times of unrelated jobs tell no end.
+pub fn in_plan(outlook: &Outlook, interval: impl Fn(TimeMs) -> Interval, now: TimeMs) -> Estimate {
+    let mut estimate = worded(outlook, interval, now);
+    if let Outlook::Starts(start) = outlook {
+        let basis = start.basis.filter(|basis| !matches!(basis, Basis::TeamJobs(_)));
+        estimate.end_summary = basis.map(|basis| format!("{}, judging by {basis}", end_of(start, now)));
+    }
+    estimate
 }
 
 pub fn unknown(reason: Unknown) -> Estimate {
@@ -31,10 +41,7 @@ fn of_start(start: &Start, interval: Interval, now: TimeMs) -> Estimate {
             time_until(latest, now).short()
         ),
     };
-    let end = start.end.map_or_else(
-        || "after the forecast".to_owned(),
-        |end| format!("in about {}", time_until(end, now).short()),
-    );
+    let end = end_of(start, now);
     let priced = start.cost.zip(start.basis);
     Estimate {
         summary,
@@ -48,6 +55,11 @@ fn of_start(start: &Start, interval: Interval, now: TimeMs) -> Estimate {
         hits,
         ..Estimate::default()
     }
+}
+
+fn end_of(start: &Start, now: TimeMs) -> String {
+    let Some(end) = start.end else { return "after the forecast".to_owned() };
+    format!("in about {}", time_until(end, now).short())
 }
 
 /// Rounds the time until a moment, so that it does not look more exact than it is.

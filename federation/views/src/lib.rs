@@ -11,6 +11,7 @@ pub mod audit;
 pub mod console;
 pub mod cost;
 pub mod counts;
+pub mod curves;
 pub mod estimates;
 pub mod game_days;
 pub mod gpu_use;

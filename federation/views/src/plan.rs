@@ -1,29 +1,56 @@
 //! Words the planner's report on a job for `muster plan`.
 
+use std::collections::BTreeSet;
+
 use muster_api::plan::{self, ClusterPlan, JobPlan, PriceLine, Rejection};
+use muster_core::State;
 use muster_kubeapi::kinds::duration_text;
-use muster_model::TimeMs;
-use muster_model::{DurationMs, PartitionPolicy};
-use muster_placement::{ClusterReport, DeadlineOutlook, PlacementReport};
+use muster_model::{Document, DurationMs, JobFiles, Key, PartitionPolicy, TimeMs};
+use muster_placement::{ClusterReport, DeadlineOutlook, PlacementReport, Terms};
 
 use crate::queues;
 use crate::why::progress;
 
 /// One job of `muster plan -o json`.
-pub fn plan_of(report: &PlacementReport, now: TimeMs) -> JobPlan {
+pub fn plan_of(state: &State, report: &PlacementReport, job: &Document, now: TimeMs) -> JobPlan {
+    let terms = terms(report, job);
     JobPlan {
         job: format!("{}/{}", report.job.namespace, report.job.name),
         verdict: report.verdict.as_str().into(),
         summary: report.summary(),
         chosen: report.chosen.as_ref().map(ToString::to_string),
         revision: report.revision.0.to_string(),
-        clusters: report.clusters.iter().map(|one| cluster(one, now)).collect(),
+        clusters: report.clusters.iter().map(|one| cluster(one, terms, now)).collect(),
         queue: report.queue.as_ref().map(queues::standing),
-        smallest_fix: report.smallest_fix(),
+        smallest_fix: smallest_fix(state, report, job),
         split: report.split.as_ref().map(progress::split),
         deadline: report.deadline.as_ref().map(deadline),
         ..JobPlan::default()
     }
+}
+
+/// Returns the smallest change that would admit a job. If no member is in its region, that is to choose one of theirs.
+pub(crate) fn smallest_fix(state: &State, report: &PlacementReport, job: &Document) -> Option<String> {
+    let terms = terms(report, job);
+    let elsewhere: Vec<_> = report.reasons().filter(|(_, reason)| reason.wanted_places().is_some()).collect();
+    if elsewhere.is_empty() || elsewhere.len() < report.clusters.len() {
+        return report.smallest_fix_in(terms);
+    }
+    let members =
+        elsewhere.iter().filter_map(|(member, _)| state.get(&Key::cluster(member.as_str()))?.cluster());
+    let regions: BTreeSet<String> = members
+        .map(|member| format!("{}/{}", member.spec.location.provider, member.spec.location.region))
+        .collect();
+    Some(format!(
+        "{}; the members are in {}",
+        elsewhere[0].1.fix_in(terms),
+        Vec::from_iter(regions).join(", ")
+    ))
+}
+
+fn terms(report: &PlacementReport, job: &Document) -> Terms {
+    let has_flags = job.metadata_text(&report.job.name, "").contains(JobFiles::FLAGS_ANNOTATION);
+    if has_flags { Terms::Flags } else { Terms::Fields }
 }
 
 fn deadline(outlook: &DeadlineOutlook) -> plan::DeadlineOutlook {
@@ -38,7 +65,7 @@ fn deadline(outlook: &DeadlineOutlook) -> plan::DeadlineOutlook {
     }
 }
 
-fn cluster(report: &ClusterReport, now: TimeMs) -> ClusterPlan {
+fn cluster(report: &ClusterReport, terms: Terms, now: TimeMs) -> ClusterPlan {
     let fence = report.policy.filter(|policy| policy.partition == PartitionPolicy::Fence);
     let lines = report.quote.as_ref().map(|quote| {
         quote.lines.iter().map(|line| PriceLine {
@@ -56,6 +83,7 @@ fn cluster(report: &ClusterReport, now: TimeMs) -> ClusterPlan {
         fence_after: fence.map(|policy| duration_text(policy.fence_after)),
         total: report.quote.as_ref().map(|quote| quote.total.to_string()),
         lines: lines.map(Iterator::collect),
-        rejected: rejected.map(|rejected| Rejection { reason: rejected.to_string(), fix: rejected.fix() }),
+        rejected: rejected
+            .map(|rejected| Rejection { reason: rejected.to_string(), fix: rejected.fix_in(terms) }),
     }
 }

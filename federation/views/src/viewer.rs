@@ -13,7 +13,7 @@ pub struct Viewer {
 }
 
 impl Viewer {
-    /// `listed` has what the user may list. The jobs of `own_namespace` are named without that right.
+    /// `listed` names the namespaces whose jobs the user may list. The jobs of `own_namespace` are named without that right.
     pub fn new(listed: Visibility, own_namespace: &str) -> Viewer {
         Viewer { listed, own_namespace: own_namespace.to_owned() }
     }

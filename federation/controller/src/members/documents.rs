@@ -158,6 +158,7 @@ impl TravellingDocuments {
             if !named.references.is_empty()
                 || !named.selecting.is_empty()
                 || has_claims
+                || documents.mlflow_uri.is_some()
                 || !documents.pod_security.labels.is_empty()
             {
                 all.push(documents);
@@ -180,7 +181,9 @@ impl TravellingDocuments {
                 documents.push(document);
             }
         }
-        AttemptDocuments { epoch, documents, pod_security: pod_security(&named.attempt, state) }
+        let namespace = state.get(&Key::namespace(&named.attempt.job.namespace));
+        let mlflow_uri = namespace.and_then(|namespace| kinds::mlflow_uri(namespace));
+        AttemptDocuments { epoch, documents, pod_security: pod_security(&named.attempt, state), mlflow_uri }
     }
 }
 

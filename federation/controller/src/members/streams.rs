@@ -1,4 +1,4 @@
-//! Chunked responses on a member's stream: logs, Nodes and eviction results. The requester reads them from a bounded
+//! Chunked responses on a member's stream: logs, Nodes, outputs and evictions. The requester reads them from a bounded
 //! channel; when it disconnects, the member is told to stop.
 
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use muster_model::MemberName;
 use muster_proto::federation::{
-    ANSWER_WINDOW, EvictRequest, HubMessage, LogRequest, NodesRequest, StreamChunk, StreamError,
+    ANSWER_WINDOW, EvictRequest, HubMessage, LogRequest, NodesRequest, StreamChunk, StreamError, pb,
 };
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -97,6 +97,17 @@ impl Streams {
     ) -> Result<AnswerStream, AnswerUnavailable> {
         let outbox = sessions.contact(member).await.ok_or(AnswerUnavailable::OutOfContact)?;
         self.ask(outbox, |request| HubMessage::Evict(EvictRequest { request, ..ask })).await
+    }
+
+    /// Asks a member about a running pod's outputs, and assigns the request id. Does not wait for a member without a session.
+    pub async fn outputs(
+        &self,
+        sessions: &Sessions,
+        member: &MemberName,
+        ask: pb::OutputsRequest,
+    ) -> Result<AnswerStream, AnswerUnavailable> {
+        let outbox = sessions.outbox(member).ok_or(AnswerUnavailable::OutOfContact)?;
+        self.ask(outbox, |request| HubMessage::Outputs(pb::OutputsRequest { request, ..ask })).await
     }
 
     async fn ask(

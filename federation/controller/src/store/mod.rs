@@ -9,6 +9,7 @@
 //!
 //! `muster_store` makes the decisions. Callers check the rights; this module knows no users.
 
+mod curves;
 mod disk;
 mod fetch;
 mod handle;
@@ -21,6 +22,7 @@ mod unreadable;
 mod upkeep;
 mod uploads;
 
+pub use curves::StoredCurves;
 pub use fetch::removal_of;
 pub use handle::{Store, status_of};
 #[cfg(test)]

@@ -33,7 +33,7 @@ pub struct RunTime {
 pub enum Basis {
     /// The job's expected duration, or else its time limit.
     Declared,
-    /// This many finished jobs of the same user and shape.
+    /// This many finished jobs of the same user and shape, with the same command or name.
     SimilarJobs(usize),
     /// This many finished jobs of the same namespace.
     TeamJobs(usize),
@@ -43,7 +43,22 @@ pub enum Basis {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Group {
     Team(Arc<str>),
-    Similar { requests: Resources, is_declared: bool, namespace: Arc<str>, user: Option<Principal> },
+    Similar {
+        requests: Resources,
+        is_declared: bool,
+        namespace: Arc<str>,
+        user: Option<Principal>,
+        work: Work,
+    },
+}
+
+/// The sign that two jobs do the same.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Work {
+    /// The text of the first command and its arguments.
+    Command(String),
+    /// The name without its number.
+    Name(String),
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -62,7 +77,9 @@ impl RunTimes {
             groups.entry(Group::Team(Arc::clone(&object.key.namespace))).or_default().push(sample);
             let value =
                 declared(state, object).map_or(sample.value, |time| scaled(sample.value, 1_000_000, time));
-            groups.entry(Group::similar_to(state, object)).or_default().push(Sample { value, ..sample });
+            for group in Group::all_similar_to(state, object) {
+                groups.entry(group).or_default().push(Sample { value, ..sample });
+            }
         }
         for samples in groups.values_mut() {
             samples.sort_by_key(|sample| Reverse(sample.finished));
@@ -82,8 +99,9 @@ impl RunTimes {
         } else {
             1
         };
-        let (samples, basis) = match self.0.get(&Group::similar_to(state, job)) {
-            Some(similar) if similar.len() >= needed && !mutant!(run_times_ignore_history) => {
+        let mut groups = Group::all_similar_to(state, job).filter_map(|group| self.0.get(&group));
+        let (samples, basis) = match groups.find(|similar| similar.len() >= needed) {
+            Some(similar) if !mutant!(run_times_ignore_history) => {
                 (&similar[..], Basis::SimilarJobs(similar.len()))
             }
             _ if declared.is_some() => (&as_declared[..], Basis::Declared),
@@ -106,12 +124,42 @@ impl RunTimes {
 
 impl Group {
     pub fn similar_to(state: &State, object: &Object) -> Group {
+        Group::with(state, object, Work::command_of(object))
+    }
+
+    /// The group with the same command comes first.
+    fn all_similar_to(state: &State, object: &Object) -> impl Iterator<Item = Group> {
+        let by_name = Work::name_of(object).map(|name| Group::with(state, object, name));
+        std::iter::once(Group::similar_to(state, object)).chain(by_name)
+    }
+
+    fn with(state: &State, object: &Object, work: Work) -> Group {
         Group::Similar {
+            work,
             requests: object.job().map(|job| job.spec.total_request()).unwrap_or_default(),
             is_declared: declared(state, object).is_some(),
             namespace: Arc::clone(&object.key.namespace),
             user: object.meta.creator.0.clone(),
         }
+    }
+}
+
+impl Work {
+    /// Each forecast looks at all finished jobs, so their documents are searched and not parsed.
+    fn command_of(object: &Object) -> Work {
+        let body = object.document.body_text(&object.key.name, "");
+        let between = |start: &str, end: &str| Some(body.split_once(start)?.1.split_once(end)?.0);
+        let program = between("\"command\":[\"", "\"]").or_else(|| between("\"image\":\"", "\""));
+        Work::Command([program, between("\"args\":[\"", "\"]")].map(Option::unwrap_or_default).join(" "))
+    }
+
+    /// Returns `None` for the random names of `muster run`.
+    fn name_of(object: &Object) -> Option<Work> {
+        let name = &*object.key.name;
+        let numbered =
+            name.rsplit_once('-').filter(|(_, last)| last.bytes().all(|byte| byte.is_ascii_digit()));
+        let stem = numbered.map_or(name, |(stem, _)| stem);
+        (stem != "run").then(|| Work::Name(stem.to_owned()))
     }
 }
 

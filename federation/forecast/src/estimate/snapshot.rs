@@ -36,6 +36,7 @@ pub struct Submission {
     pub key: Key,
     pub user: Principal,
     pub spec: Arc<JobSpec>,
+    pub document: Document,
 }
 
 impl Snapshot {
@@ -134,7 +135,7 @@ impl Submission {
         let mut meta = Meta::new(PLANNED, TimeMs(0));
         meta.creator.0 = Some(self.user.clone());
         let status = Status::Job(Box::new(Job::new(&self.spec, TimeMs(0))));
-        Object { key: self.key.clone(), meta, document: Document::default(), status }
+        Object { key: self.key.clone(), meta, document: self.document.clone(), status }
     }
 }
 

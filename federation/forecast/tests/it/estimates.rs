@@ -29,7 +29,12 @@ fn start(outlook: Outlook) -> Start {
 }
 
 fn planned(team: &str, spec: JobSpec) -> Submission {
-    Submission { key: Key::job(team, "new"), user: Principal::new(""), spec: Arc::new(spec) }
+    Submission {
+        key: Key::job(team, "new"),
+        user: Principal::new(""),
+        spec: Arc::new(spec),
+        document: Document::default(),
+    }
 }
 
 #[test]

@@ -70,7 +70,7 @@ pub use pods::pod_mirror::{
 pub use pods::pod_settings::PodSettings;
 pub use registry::{ALL, STORED, registry};
 pub use stored::admit::{Admitted, READING_LEVEL, TYPED_VERSION, admit};
-pub use stored::container_defaults::keep_container_defaults;
+pub use stored::container_defaults::{add_team_settings, keep_container_defaults, with_team_settings};
 pub use stored::downgrade::downgrade;
 pub use stored::kind::{Lease, LeaseOf, Live, Reading, StoredKind};
 pub use stored::managers::{Managed, same_content};
@@ -80,6 +80,7 @@ pub use stored::render;
 pub use stored::reread::reread;
 pub use stored::rows::Rows;
 pub use stored::select::{annotation, labels, selects};
+pub use stored::team_settings::{MLFLOW_SECRET, MLFLOW_URI, mlflow_uri};
 pub use stored::warning::Warning;
 pub use stored::written_status::written_status;
 pub use strict::strict_errors;

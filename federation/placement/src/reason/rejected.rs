@@ -3,6 +3,8 @@
 mod display;
 mod fix;
 
+pub use self::fix::Terms;
+
 use std::sync::Arc;
 
 use muster_model::{

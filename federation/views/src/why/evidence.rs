@@ -44,6 +44,24 @@ pub fn lines<'a>(pods: impl Iterator<Item = (&'a MemberName, &'a PodMirror)>) ->
     lines.into_values().take(LINES_MAX).collect()
 }
 
+/// Describes a container that keeps failing in a pod that still counts as running. Between two pauses, nothing else shows that.
+pub fn crash_loop(pods: &[(&MemberName, &PodMirror)]) -> Option<String> {
+    let live = pods
+        .iter()
+        .map(|(_, pod)| *pod)
+        .filter(|pod| matches!(pod.phase, PodPhase::Pending | PodPhase::Running));
+    let containers = live.flat_map(|pod| pod.containers.iter().map(move |container| (pod, container)));
+    let (pod, container) = containers.max_by_key(|(_, container)| container.restarts)?;
+    let last = container.last.as_ref()?;
+    let code = last.exit_code.map(|code| format!(" with exit code {code}")).unwrap_or_default();
+    (container.restarts >= 2).then(|| {
+        format!(
+            "container {0} of pod {1} has restarted {2} times (CrashLoopBackOff), last at {3}{code}; see `muster logs {1} -c {0}`",
+            container.name, pod.name, container.restarts, last.finished
+        )
+    })
+}
+
 /// Returns the pod that failed first in a gang's last start.
 pub fn first_failure(pods: &[(&MemberName, &PodMirror)]) -> Option<FailedPod> {
     let mut by_age = pods.to_vec();

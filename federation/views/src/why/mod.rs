@@ -17,7 +17,7 @@ use muster_proto::federation::PodMirror;
 use crate::gpu_use::finding;
 use crate::{Viewer, game_days, prices, queues, silence};
 
-/// What the leader knows of a job beside the state.
+/// The members' reports on a job, which only the leader has.
 pub struct Observed<'a> {
     pub pods: Vec<(&'a MemberName, &'a PodMirror)>,
     pub gpu_use: &'a FleetUse,
@@ -57,6 +57,7 @@ pub fn explain(
         }
     } else if let Some((report, position)) = planned.filter(|_| waits(job)) {
         add_wait(&mut answer, report, position);
+        answer.smallest_fix = crate::plan::smallest_fix(state, report, &object.document);
     }
     Some(answer)
 }
@@ -101,6 +102,7 @@ fn stored_facts(
         queue: queues::stored_standing(state, object, viewer),
         evicted: object.workload().and_then(|workload| Some(workload.evicted.as_ref()?.message.to_string())),
         warning: muster_model::MissingOutputs::message(&job.missing_outputs)
+            .or_else(|| evidence::crash_loop(&observed.pods))
             .or_else(|| prices::cap_warning(state, key)),
         game_day: game_days::reports::about_job(state, object),
         idle: finding::about(key, job, observed.gpu_use, now),
@@ -117,7 +119,6 @@ fn add_wait(answer: &mut Explanation, report: &PlacementReport, position: Option
     }
     answer.summary = report.summary();
     answer.queue = report.queue.as_ref().map(queues::standing);
-    answer.smallest_fix = report.smallest_fix();
     // An unplaceable job gets no queue position.
     if report.verdict != Verdict::Never {
         answer.position = position;

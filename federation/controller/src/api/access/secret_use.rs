@@ -2,9 +2,10 @@
 
 use muster_core::State;
 use muster_kubeapi::access::Action;
-use muster_kubeapi::kinds::{SecretUse, annotation, render, secret_uses};
+use muster_kubeapi::kinds::{SecretUse, annotation, render, secret_uses, with_team_settings};
 use muster_kubeapi::status::Status;
-use muster_model::{Key, Object, kinds};
+use muster_model::{Key, Object, kinds, mutant};
+use serde_json::Value;
 
 use super::authz;
 use crate::api::http::call::Call;
@@ -23,7 +24,25 @@ pub async fn check(call: &Call, action: &Action, body: &str) -> Result<(), Statu
     if !body.contains("ecret") {
         return Ok(());
     }
-    let uses = secret_uses(&render::tree(body));
+    check_uses(call, action, &render::tree(body)).await
+}
+
+/// Like [`check`] for an owner of jobs, which will also get the Secrets of their namespace.
+///
+/// # Errors
+/// 403 that names the Secret.
+pub async fn check_owner(call: &Call, action: &Action, body: &str) -> Result<(), Status> {
+    let mut body = render::tree(body);
+    if let Some(namespace) = call.newest().await?.get(&Key::namespace(&action.namespace))
+        && !mutant!(owners_get_restricted_secrets)
+    {
+        body = with_team_settings(body, namespace);
+    }
+    check_uses(call, action, &body).await
+}
+
+async fn check_uses(call: &Call, action: &Action, body: &Value) -> Result<(), Status> {
+    let uses = secret_uses(body);
     if uses.is_empty() {
         return Ok(());
     }

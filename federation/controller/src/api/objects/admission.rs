@@ -149,7 +149,9 @@ async fn check_rights(
     if is_role_or_binding(&put.key) {
         return Box::pin(escalation::check(call, action, &put.key, &render::tree(&body()))).await;
     }
-    if put.key.work().is_some() || resource.quirks.has_pod_templates {
+    if resource.quirks.child_jobs.is_some() {
+        Box::pin(secret_use::check_owner(call, action, &body())).await?;
+    } else if put.key.work().is_some() || resource.quirks.has_pod_templates {
         secret_use::check(call, action, &body()).await?;
     }
     Ok(None)

@@ -11,7 +11,7 @@ use muster_api::words::Verdict;
 use muster_core::State;
 use muster_forecast::estimate::{Forecast, Outlook, Snapshot, Submission, Unknown};
 use muster_model::{JobPhase, Key, Object, kinds};
-use muster_views::estimates::{unknown, worded};
+use muster_views::estimates::{in_plan, unknown, worded};
 
 use crate::api::http::call::Call;
 use crate::api::items::forecasts::PATIENCE;
@@ -83,7 +83,7 @@ pub async fn in_plans(call: &Call, plans: &mut [(JobPlan, Submission)]) {
         let queue =
             Key::local_queue(&job.key.namespace, plan.queue.as_ref().map_or("", |queue| &queue.local_queue));
         let interval = |start| forecasts.intervals.lock().around(&queue, start, now());
-        plan.estimate = Some(worded(&outlook, interval, now()))
+        plan.estimate = Some(in_plan(&outlook, interval, now()))
             .filter(|it| plan.verdict == Verdict::Wait || it.end.is_some());
         plan.sooner.extend(sooner.into_iter().map(|one| Alternative {
             change: one.change,

@@ -2,13 +2,15 @@
 //!
 //! ```text
 //!  answer_user, answer_member --> caller (identity, rights) --> uploads | trees --> store
-//!  users only: outputs, usage
+//!  users only: outputs, live, curves, usage
 //!  members only: pod_outputs
 //! ```
 //!
 //! The leader serves uploads. Any replica serves reads, and fetches the packs that it lacks.
 
 pub mod checkpoints;
+pub mod curves;
+pub mod live;
 pub mod outputs;
 mod pod_outputs;
 mod trees;
@@ -54,6 +56,23 @@ enum Step {
     Url,
 }
 
+/// A question about the results of one job or pod. All need the right to read logs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ResultsVerb {
+    pub namespace: String,
+    name: String,
+    subject: Subject,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Subject {
+    Outputs,
+    Checkpoints,
+    Curves,
+    LiveOutputs,
+    LiveFile,
+}
+
 /// A pack on its way to a user. It keeps the request's slot for as long as a slow reader keeps it in memory.
 struct SentPack {
     bytes: Bytes,
@@ -86,6 +105,36 @@ pub fn route(method: &Method, parts: &[&str]) -> Option<(FilesVerb, Method)> {
         _ => return None,
     };
     Some((FilesVerb { namespace: (*namespace).to_owned(), name: decoded(name), step }, wanted))
+}
+
+impl ResultsVerb {
+    /// The endpoint at a path below `/muster/v1`, and its method.
+    pub fn route(parts: &[&str]) -> Option<(ResultsVerb, Method)> {
+        let ["namespaces", namespace, kind, name, rest @ ..] = parts else { return None };
+        let subject = match (*kind, rest) {
+            ("jobs", ["outputs"]) => Subject::Outputs,
+            ("jobs", ["checkpoints"]) => Subject::Checkpoints,
+            ("jobs", ["curves"]) => Subject::Curves,
+            ("pods", ["outputs"]) => Subject::LiveOutputs,
+            ("pods", ["outputs", "file"]) => Subject::LiveFile,
+            _ => return None,
+        };
+        Some((
+            ResultsVerb { namespace: (*namespace).to_owned(), name: (*name).to_owned(), subject },
+            Method::GET,
+        ))
+    }
+
+    pub async fn answer(&self, call: &Call) -> Answered {
+        let ResultsVerb { namespace, name, subject } = self;
+        match subject {
+            Subject::Outputs => Box::pin(outputs::list(call, namespace, name)).await,
+            Subject::Checkpoints => Box::pin(checkpoints::list(call, namespace, name)).await,
+            Subject::Curves => Box::pin(curves::answer(call, namespace, name)).await,
+            Subject::LiveOutputs => Box::pin(live::list(call, namespace, name)).await,
+            Subject::LiveFile => Box::pin(live::read(call, namespace, name)).await,
+        }
+    }
 }
 
 impl FilesVerb {

@@ -43,7 +43,7 @@ pub fn of(verb: &Verb) -> Need {
             None => return Need::Login(verb.right_to_upload()),
         },
         Verb::StoreUse(namespace) => usage::right(namespace),
-        Verb::Outputs(namespace, _) | Verb::Checkpoints(namespace, _) => outputs::right(namespace),
+        Verb::Results(verb) => outputs::right(&verb.namespace),
         Verb::Models(verb) => return super::models::need(verb),
         Verb::Import(namespace) => imports::right(namespace),
         Verb::Prefetch(namespace, name) => Action::new("update", DATASET).within(namespace).named(name),

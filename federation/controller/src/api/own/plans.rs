@@ -51,10 +51,12 @@ pub async fn review(call: &Call, namespace: &str, body: &Bytes) -> Answered {
     for (index, job) in jobs.into_iter().enumerate() {
         let allowed = Box::pin(admit(call, namespace, job, index)).await?;
         warnings.extend(allowed.violations);
+        let document = allowed.put.document.clone();
         let (key, spec) = resolved(&call.api.hub.stale(), allowed.put)?;
         let report =
             explained(call, JobQuery::Planned(key.clone(), Arc::clone(&spec)), &viewer).await?.report;
-        reviewed.push((plan_of(&report, now()), Submission { key, user: call.user.principal(), spec }));
+        let plan = plan_of(&call.api.hub.stale(), &report, &document, now());
+        reviewed.push((plan, Submission { key, user: call.user.principal(), spec, document }));
     }
     estimates::in_plans(call, &mut reviewed).await;
     let jobs = reviewed.into_iter().map(|(plan, _)| Verbatim::new(plan)).collect();

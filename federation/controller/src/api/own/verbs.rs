@@ -15,7 +15,7 @@ use muster_model::{
 
 use super::chaos::{self, ChaosVerb};
 use super::console::{self, ConsoleVerb};
-use super::files::{self, FilesVerb, checkpoints, outputs, usage};
+use super::files::{self, FilesVerb, ResultsVerb, usage};
 use super::gpu_use::{self, UseVerb};
 use super::idle::{self, IdleVerb};
 use super::models::{self, ModelVerb};
@@ -56,10 +56,8 @@ pub enum Verb {
     Files(FilesVerb),
     /// List what uses a namespace's quota in the store.
     StoreUse(String),
-    /// List a job's outputs.
-    Outputs(String, String),
-    /// List a job's checkpoints.
-    Checkpoints(String, String),
+    /// Outputs, checkpoints and curves.
+    Results(ResultsVerb),
     /// Record the listing of a team's bucket.
     Import(String),
     /// Bring a dataset to a member.
@@ -155,12 +153,6 @@ pub fn route(method: &Method, path: &str) -> Option<Result<Verb, Status>> {
         ["muster", "v1", "namespaces", namespace, "jobs", name, "declare-lost"] => {
             (Verb::DeclareJobLost(own(namespace), own(name)), Method::POST)
         }
-        ["muster", "v1", "namespaces", namespace, "jobs", name, "outputs"] => {
-            (Verb::Outputs(own(namespace), own(name)), Method::GET)
-        }
-        ["muster", "v1", "namespaces", namespace, "jobs", name, "checkpoints"] => {
-            (Verb::Checkpoints(own(namespace), own(name)), Method::GET)
-        }
         ["muster", "v1", "namespaces", namespace, "datasets", name, "prefetch"] => {
             (Verb::Prefetch(own(namespace), own(name)), Method::POST)
         }
@@ -212,6 +204,7 @@ fn of_other_modules(method: &Method, rest: &[&str]) -> Option<(Verb, Method)> {
         .or_else(|| as_verb(sessions::route(method, rest), Verb::Session))
         .or_else(|| as_verb(replica_set::route(rest), Verb::ReplicaSet))
         .or_else(|| as_verb(files::route(method, rest), Verb::Files))
+        .or_else(|| as_verb(ResultsVerb::route(rest), Verb::Results))
         .or_else(|| as_verb(models::route(method, rest), Verb::Models))
         .or_else(|| as_verb(chaos::route(method, rest), Verb::Chaos))
         .or_else(|| as_verb(gpu_use::route(rest), Verb::Use))
@@ -231,8 +224,7 @@ pub async fn answer(call: &Call, verb: Verb, body: Bytes) -> Answered {
         Verb::Why(namespace, name) => plans::why(call, &namespace, &name).await,
         Verb::Files(verb) => Box::pin(files::answer_user(call, &verb, body)).await,
         Verb::StoreUse(namespace) => Box::pin(usage::list(call, &namespace)).await,
-        Verb::Outputs(namespace, name) => Box::pin(outputs::list(call, &namespace, &name)).await,
-        Verb::Checkpoints(namespace, name) => Box::pin(checkpoints::list(call, &namespace, &name)).await,
+        Verb::Results(verb) => verb.answer(call).await,
         Verb::Import(namespace) => Box::pin(imports::import(call, &namespace, &body)).await,
         Verb::Prefetch(namespace, name) => Box::pin(datasets::prefetch(call, &namespace, &name, &body)).await,
         Verb::Models(verb) => Box::pin(models::answer(call, verb, &body)).await,

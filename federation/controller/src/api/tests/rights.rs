@@ -207,6 +207,38 @@ async fn secrets_are_restricted_by_user_and_by_account() {
 }
 
 #[tokio::test]
+async fn the_secrets_of_a_namespace_are_restricted_too() {
+    let world = World::with_dana("muster:submit").await;
+    let annotations = json!({"muster.sh/restrict-secrets": "true", "muster.sh/secrets": "db"});
+    world
+        .patch(
+            "/api/v1/namespaces/default",
+            MERGE,
+            &json!({"metadata": {"annotations": annotations}}).to_string(),
+        )
+        .await;
+    let job: Value = serde_json::from_str(&job("e")).unwrap();
+    let cron_job = json!({"metadata": {"name": "c"}, "spec": {"schedule": "@yearly", "jobTemplate": {"spec": job["spec"]}}});
+    let writes = [(JOBS, job), ("/apis/batch/v1/namespaces/default/cronjobs", cron_job)];
+    for (path, body) in &writes {
+        assert_refused(&world.dana("POST", path, body).await, "restricted Secret \"db\"");
+    }
+    world.allow_dana("db", Rule::new("use", "", "secrets")).await;
+    for (path, body) in &writes {
+        assert_eq!(world.dana("POST", path, body).await.code, 201);
+    }
+}
+
+#[cfg(debug_assertions)]
+#[test]
+fn a_mutant_that_gives_owners_restricted_secrets_is_caught() {
+    muster_model::mutants::assert_each_is_caught(&[(
+        "owners_get_restricted_secrets",
+        the_secrets_of_a_namespace_are_restricted_too,
+    )]);
+}
+
+#[tokio::test]
 async fn a_member_cannot_resume_what_an_administrator_stopped() {
     let (world, kueue) = (World::with_dana("edit").await, "/apis/kueue.x-k8s.io/v1beta2");
     let queue = |spec: Value| json!({"metadata": {"name": "default"}, "spec": spec});

@@ -136,7 +136,8 @@ async fn a_session_has_the_rights_of_its_user() {
     assert_eq!(shown["namespaces"], json!([{"name": "default", "maySubmit": true}]));
     assert_eq!(shown["pages"], json!(["overview", "jobs", "services", "queues", "models", "store", "costs"]));
     let all = json!([
-        "overview", "fleet", "jobs", "services", "queues", "models", "store", "costs", "audit", "hub"
+        "overview", "fleet", "jobs", "services", "queues", "models", "store", "costs", "gameDays", "audit",
+        "hub"
     ]);
     assert_eq!(world.get(SESSION).await.json()["pages"], all);
     assert_eq!(send(&world, by("eve", &[]), "GET", SESSION, "").await.json()["pages"], json!([]));

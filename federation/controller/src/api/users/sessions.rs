@@ -258,6 +258,7 @@ fn pages(grants: &Grants, has_jobs: bool) -> Vec<String> {
         ("models", !grants.visibility("list").namespaces(muster_model::kinds::MODEL).is_empty()),
         ("store", has_jobs),
         ("costs", grants.may_anywhere("cost")),
+        ("gameDays", may_list(muster_model::kinds::GAME_DAY)),
         ("audit", grants.may_anywhere("audit")),
         ("hub", may_list("replicas.muster.sh")),
     ];

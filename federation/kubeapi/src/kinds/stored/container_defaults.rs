@@ -1,4 +1,4 @@
-//! The default requests and limits that a job got from its namespace's LimitRanges when it was created.
+//! The defaults that a job got from its namespace when it was created: requests, limits, variables and Secrets.
 //!
 //! They are kept in an annotation and applied at every write. Templates are immutable, so the job's original manifest could
 //! otherwise not be applied again, and generated templates would lose them.
@@ -7,10 +7,11 @@ use muster_model::Object;
 use serde_json::{Map, Value, json};
 
 use super::select::annotation;
+use super::team_settings;
 use crate::kinds::fields::at::{object_in, objects_in, remove_field, set_default};
 use crate::resource::Resource;
 
-/// Holds `requests` and `limits` as JSON.
+/// Holds `requests`, `limits`, `env` and `envFrom` as JSON.
 const ANNOTATION: &str = "muster.sh/container-defaults";
 
 /// Gives an updated job the defaults of the stored one.
@@ -18,6 +19,26 @@ pub fn keep_container_defaults(resource: &Resource, job: &mut Value, old: &Objec
     if old.job().is_some() {
         set(resource, job, annotation(old, ANNOTATION).as_deref());
     }
+}
+
+/// Adds a namespace's variables and Secrets to the defaults that a new job has from its LimitRanges.
+pub fn add_team_settings(resource: &Resource, job: &mut Value, namespace: &Object) {
+    if !resource.is_work() {
+        return;
+    }
+    let mut defaults = team_settings::container_defaults(namespace);
+    if defaults.is_empty() {
+        return;
+    }
+    let recorded = job["metadata"]["annotations"][ANNOTATION].as_str().unwrap_or_default();
+    defaults.extend(serde_json::from_str::<Map<String, Value>>(recorded).unwrap_or_default());
+    set(resource, job, Some(&json!(defaults).to_string()));
+}
+
+/// Returns an owner's body with the variables and Secrets that its jobs will get.
+pub fn with_team_settings(mut body: Value, namespace: &Object) -> Value {
+    apply_below(&mut body, &team_settings::container_defaults(namespace).into());
+    body
 }
 
 /// Records and applies a job's defaults, in place of any that its writer sent.
@@ -55,14 +76,30 @@ fn apply_below(value: &mut Value, defaults: &Value) {
     match value {
         Value::Object(pod) if pod.get("containers").is_some_and(Value::is_array) => {
             for list in ["initContainers", "containers"] {
-                for resources in objects_in(pod, list).filter_map(|it| object_in(it, "resources")) {
-                    complete(resources, defaults);
+                for container in objects_in(pod, list) {
+                    put_first(container, "env", "/name", defaults);
+                    put_first(container, "envFrom", "", defaults);
+                    if let Some(resources) = object_in(container, "resources") {
+                        complete(resources, defaults);
+                    }
                 }
             }
         }
         Value::Object(fields) => fields.values_mut().for_each(|field| apply_below(field, defaults)),
         Value::Array(items) => items.iter_mut().for_each(|item| apply_below(item, defaults)),
         _ => {}
+    }
+}
+
+/// Adds the items that a list lacks, compared at the JSON pointer `key`. Later items win, so the container's own come last.
+fn put_first(container: &mut Map<String, Value>, list: &str, key: &str, defaults: &Value) {
+    for item in defaults[list].as_array().into_iter().flatten().rev() {
+        set_default(container, list, json!([]));
+        if let Some(items) = container.get_mut(list).and_then(Value::as_array_mut)
+            && items.iter().all(|own| own.pointer(key) != item.pointer(key))
+        {
+            items.insert(0, item.clone());
+        }
     }
 }
 

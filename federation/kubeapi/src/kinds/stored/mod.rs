@@ -15,5 +15,6 @@ pub mod render;
 pub(super) mod reread;
 pub(super) mod rows;
 pub(super) mod select;
+pub(super) mod team_settings;
 pub(super) mod warning;
 pub(super) mod written_status;

@@ -12,6 +12,7 @@ use crate::kinds::stored::kind::{Live, Reading, StoredKind};
 use crate::kinds::stored::opaque::NAMESPACED;
 use crate::kinds::stored::render::show_field;
 use crate::kinds::stored::rows::Rows;
+use crate::kinds::stored::team_settings;
 use crate::quirks::Quirks;
 use crate::resource::{FieldLabel, NameRule, Resource, Subresource, Verb};
 
@@ -40,6 +41,7 @@ pub(crate) static KIND: StoredKind = StoredKind {
             hides_delete_collection: true,
             hides_grace_period: true,
             is_own_namespace: true,
+            strict_rules: team_settings::check,
             drop_generated: |object| drop(remove_field(object.get_mut("spec"), "finalizers")),
             ..Quirks::NONE
         },

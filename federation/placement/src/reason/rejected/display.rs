@@ -25,9 +25,10 @@ impl fmt::Display for Rejected {
             Rejected::OutsideFlavor(label) => write!(f, "no suitable Node has the flavor's label {label}"),
             Rejected::BeingDeleted => f.write_str("is being deleted"),
             Rejected::NotJoined => f.write_str("no agent has joined"),
-            Rejected::ClusterSelector(requirement) => {
-                write!(f, "its labels do not match clusterSelector {requirement}")
-            }
+            Rejected::ClusterSelector(requirement) => match self.wanted_places() {
+                Some(places) => write!(f, "it is not in {places}"),
+                None => write!(f, "its labels do not match clusterSelector {requirement}"),
+            },
             Rejected::NodeSelector(requirement) => {
                 write!(f, "its labels do not match nodeSelector {requirement}")
             }

@@ -2,14 +2,52 @@
 
 use std::sync::Arc;
 
-use muster_model::{Location, MemberName, PendingReason, PriceClass};
+use muster_model::{Location, MemberName, PendingReason, PriceClass, Requirement};
 use muster_quota::Obstacle;
 
 use super::Rejected;
 use super::display::either;
 use crate::reason::text::Human;
 
+/// The way in which a user has described a job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Terms {
+    /// The fields of a manifest.
+    Fields,
+    /// The flags of `muster run`.
+    Flags,
+}
+
 impl Rejected {
+    /// Like [`Rejected::fix`], in the user's own terms.
+    pub fn fix_in(&self, terms: Terms) -> String {
+        match self {
+            _ if terms == Terms::Fields => self.fix(),
+            Rejected::DatasetMissing(name) => format!("run `muster dataset add {name}`, or correct --data"),
+            Rejected::ClusterSelector(_) => "change --region".to_owned(),
+            Rejected::SpotForbidden | Rejected::SpotRequired(_) => "use --spot prefer".to_owned(),
+            Rejected::WaitsForSpot(_) => "wait, or use --spot never to start now".to_owned(),
+            Rejected::GpuModel { has, .. } if !has.is_empty() => format!("name {} in --gpus", either(has)),
+            Rejected::GangTooLarge { one: None, .. } => "lower --nodes, or add Nodes".to_owned(),
+            Rejected::TooExpensive { hourly, .. } => {
+                format!("raise --max-hourly-cost to {}", hourly.up_to_cents())
+            }
+            Rejected::TooLate { done, .. } => format!("set --deadline to {done} or later, or correct --time"),
+            _ => self.fix(),
+        }
+    }
+
+    /// Returns the regions or providers that the job asks for, if the member is in none of them. No label can move it there.
+    pub fn wanted_places(&self) -> Option<String> {
+        let Rejected::ClusterSelector(Requirement::In(key, places)) = self else { return None };
+        let places = Vec::from_iter(places.iter().map(|place| &**place)).join(" or ");
+        match &**key {
+            "topology.kubernetes.io/region" => Some(format!("the region {places}")),
+            "muster.sh/provider" => Some(format!("a region of {places}")),
+            _ => None,
+        }
+    }
+
     /// Restates a rejection that applies to all clusters as the reason of a job in a queue.
     pub(crate) fn obstacle(&self) -> Obstacle {
         let reason =
@@ -46,6 +84,9 @@ impl Rejected {
             Rejected::BeingDeleted => "use another cluster".to_owned(),
             Rejected::NotJoined => {
                 "run on it the line that `muster cluster join` prints for its name".to_owned()
+            }
+            Rejected::ClusterSelector(_) if self.wanted_places().is_some() => {
+                "change spec.clusterSelector".to_owned()
             }
             Rejected::ClusterSelector(requirement) => label_cluster(requirement, "spec.clusterSelector"),
             Rejected::NodeSelector(requirement) => label_cluster(requirement, "nodeSelector"),

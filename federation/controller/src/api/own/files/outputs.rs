@@ -26,17 +26,8 @@ pub fn right(namespace: &str) -> Action {
 pub async fn list(call: &Call, namespace: &str, name: &str) -> Answered {
     let store_call = StoreCall::begin(&call.api.uploads, Caller::User(call), namespace).await?;
     let state = &*store_call.state;
-    let mut candidates = vec![job_names::named(call, state, namespace, name)?];
-    if query::of::<JobQuery>(call)?.kind.is_none() {
-        // Only its outputs show the kind of a deleted job.
-        candidates.extend(kinds::WORK.map(|(kind, ..)| Key::new(kind, namespace, name)));
-    }
-    let found = candidates.iter().find_map(|job| Some((job, newest_uid(state, job)?)));
-    let Some((job, uid)) = found else {
-        let message = format!("the namespace {namespace} has no job {name:?}, and no outputs of one");
-        return Err(Status::new(Reason::NotFound, message));
-    };
-    let mut outputs: Vec<_> = state.outputs_of(job).collect();
+    let (job, uid) = newest_job(call, state, namespace, name)?;
+    let mut outputs: Vec<_> = state.outputs_of(&job).collect();
     outputs.sort_by_key(|(_, output)| Reverse(output.order()));
     let mut list = OutputList::default();
     let mut slots = BTreeSet::new();
@@ -49,6 +40,22 @@ pub async fn list(call: &Call, namespace: &str, name: &str) -> Answered {
     // Shorter slots come first, so that indexes are in numerical order.
     list.items.sort_by_cached_key(|item| (item.slot.len(), item.slot.clone()));
     respond::answer(&routes::OUTPUTS, &list)
+}
+
+/// Returns the job with a name, or else the last deleted one that has outputs.
+pub fn newest_job(call: &Call, state: &State, namespace: &str, name: &str) -> Result<(Key, Uid), Status> {
+    let mut candidates = vec![job_names::named(call, state, namespace, name)?];
+    if query::of::<JobQuery>(call)?.kind.is_none() {
+        // Only its outputs show the kind of a deleted job.
+        candidates.extend(kinds::WORK.map(|(kind, ..)| Key::new(kind, namespace, name)));
+    }
+    let found = candidates.iter().find_map(|job| Some((job.clone(), newest_uid(state, job)?)));
+    found.ok_or_else(|| {
+        Status::new(
+            Reason::NotFound,
+            format!("the namespace {namespace} has no job {name:?}, and no outputs of one"),
+        )
+    })
 }
 
 fn item(output: &Output, tree: StoredTree) -> PodOutput {

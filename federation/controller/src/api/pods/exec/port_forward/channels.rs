@@ -1,7 +1,7 @@
 //! Port forwarding over the channels of a WebSocket: one connection to each port of the query.
 //!
 //! The first byte of a message is its channel: `2 * N` carries the data of the Nth port, and the next one its error. The
-//! first message on each channel is the port's number.
+//! first message on each channel is the port's number. As in `exec`, the bytes 255 and N end the client's input on channel N.
 
 use std::time::Duration;
 
@@ -104,6 +104,11 @@ async fn forward(
 
 /// Passes a client's message to its connection. One for an unknown or an error channel is dropped.
 async fn pass_on(inputs: &[mpsc::Sender<ExecFrame>], mut bytes: Bytes) {
+    if let [255, channel] = bytes[..]
+        && let Some(input) = inputs.get(usize::from(channel / 2))
+    {
+        let _connection_closed = input.send(ExecFrame::StdinClosed).await;
+    }
     let Some(channel) = bytes.first().copied().filter(|channel| channel.is_multiple_of(2)) else { return };
     let Some(input) = inputs.get(usize::from(channel / 2)) else { return };
     bytes = bytes.slice(1..);

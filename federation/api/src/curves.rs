@@ -1,0 +1,115 @@
+//! The scalars that a job's pods have logged, and the outputs of running pods.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Selects the curves of a job.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct CurvesQuery {
+    /// A kind of work, such as `JobSet`.
+    pub kind: Option<String>,
+    /// Up to six tags, one on each line. Without any, the answer only lists the tags.
+    pub tags: Option<String>,
+    /// The number of pods to skip.
+    pub offset: Option<u64>,
+}
+
+/// The curves of up to 100 pods of a job.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct JobCurves {
+    /// Up to 1,000 tags of these pods. Losses come first.
+    pub tags: Vec<String>,
+    /// Sorted by line, and then by age.
+    pub pods: Vec<PodCurves>,
+    /// The offset of the next page, if there is one.
+    pub next: Option<u64>,
+    /// The pods whose files are still being read. A later request has more of them.
+    pub pending: u64,
+    /// The pods whose files could not be read. The warnings say why.
+    pub unread: u64,
+    /// Sentences on everything that is left out.
+    pub warnings: Vec<String>,
+}
+
+/// The selected series of one pod.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct PodCurves {
+    /// The same for a pod and those that replace it: their slot among the outputs, or empty in a job with one pod.
+    pub line: String,
+    /// Its index with the values of its sweep, or else its name.
+    pub label: String,
+    pub pod: String,
+    pub cluster: String,
+    pub is_running: bool,
+    /// Whether the pod was stopped, or has failed.
+    pub is_interrupted: bool,
+    pub series: Vec<Series>,
+}
+
+/// The values of one tag in one folder, thinned to at most 482 points that include the extremes.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Series {
+    pub tag: String,
+    /// The folder of its files within the outputs.
+    pub folder: String,
+    /// The number of values before thinning.
+    pub count: u64,
+    /// The value that was written last; null if it is not finite.
+    pub last: Option<f64>,
+    /// In ascending order.
+    pub steps: Vec<i64>,
+    /// One for each step; null for NaN and infinity.
+    pub values: Vec<Option<f64>>,
+}
+
+/// A pod's part of [`JobCurves`], as its agent sends it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Selection {
+    pub tags: Vec<String>,
+    pub series: Vec<Series>,
+    pub warnings: Vec<String>,
+    /// Whether some bytes were not read yet.
+    pub is_partial: bool,
+}
+
+/// The files that a running pod has in its outputs.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct LiveOutputs {
+    /// The slot that the pod's stored outputs will have.
+    pub slot: String,
+    /// Regular files whose names are UTF-8.
+    pub files: Vec<LiveFile>,
+}
+
+/// A file of a running pod.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct LiveFile {
+    pub name: String,
+    pub bytes: u64,
+    /// Changes with each write.
+    pub version: String,
+}
+
+/// Selects up to 1 MiB of a running pod's file.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct LiveFileQuery {
+    /// The file's name within the outputs.
+    pub path: Option<String>,
+    pub offset: Option<u64>,
+}
+
+impl CurvesQuery {
+    pub const TAGS_MAX: usize = 6;
+}
+
+impl Series {
+    pub fn points(&self) -> impl Iterator<Item = (i64, Option<f64>)> {
+        self.steps.iter().copied().zip(self.values.iter().copied())
+    }
+}

@@ -1,0 +1,124 @@
+//! Lists the pods that may have curves, and joins their series in one answer.
+
+use std::collections::BTreeSet;
+
+use muster_api::curves::{JobCurves, PodCurves, Selection};
+use muster_core::State;
+use muster_kubeapi::kinds::render;
+use muster_kubeapi::manifests::indexes::Indexes;
+use muster_model::{ContentDigest, Epoch, Key, MemberName, Uid};
+use muster_proto::federation::{PodMirror, PodPhase};
+
+const PODS_MAX: usize = 100;
+const TAGS_MAX: usize = 1_000;
+/// About 10 MB in memory. It is enough for six tags of 100 pods.
+const POINTS_MAX: usize = 400_000;
+const WARNINGS_MAX: usize = 10;
+
+/// A pod, and the place of its files.
+pub struct Origin {
+    pub pod: PodCurves,
+    pub place: Place,
+    age: (Epoch, u32),
+}
+
+pub enum Place {
+    /// The root of its stored outputs.
+    Stored(ContentDigest),
+    /// Its position among the job's mirrors.
+    Running(usize),
+}
+
+/// An answer that is being put together.
+#[derive(Default)]
+pub struct Page {
+    answer: JobCurves,
+    tags: BTreeSet<(bool, usize, String)>,
+    points: usize,
+}
+
+/// Returns the pods of a job in the order of the answer.
+pub fn origins(state: &State, job: &Key, uid: Uid, mirrors: &[(&MemberName, &PodMirror)]) -> Vec<Origin> {
+    let mut origins = stored(state, job, uid);
+    let object = state.load(job);
+    let spec = object.as_ref().and_then(|object| object.job()).map(|job| &job.spec);
+    let is_stored: BTreeSet<_> =
+        origins.iter().map(|origin| (origin.age.0, origin.pod.pod.clone())).collect();
+    for (position, (member, mirror)) in mirrors.iter().enumerate() {
+        let Some(spec) = spec.filter(|spec| spec.has_outputs()) else { break };
+        let may_run = matches!(mirror.phase, PodPhase::Running | PodPhase::Unknown);
+        if !may_run || is_stored.contains(&(mirror.epoch, mirror.name.clone())) {
+            continue;
+        }
+        let pod = PodCurves {
+            line: spec.output_slot(&job.name, mirror.index, &mirror.name),
+            pod: mirror.name.clone(),
+            cluster: member.to_string(),
+            is_running: true,
+            ..PodCurves::default()
+        };
+        origins.push(Origin { pod, place: Place::Running(position), age: (mirror.epoch, u32::MAX) });
+    }
+    let metadata = object
+        .as_ref()
+        .map(|object| render::tree(&object.document.metadata_text(&job.name, &uid.to_string())));
+    let indexes = Indexes::of(&serde_json::json!({"metadata": metadata}));
+    for Origin { pod, .. } in &mut origins {
+        if spec.is_some_and(|spec| spec.has_one_pod() && !spec.completion.indexed) {
+            pod.line.clear();
+        }
+        pod.label = pod.line.parse().map_or_else(|_| pod.pod.clone(), |index| indexes.label(index));
+    }
+    // Shorter slots come first, so that indexes are in numerical order.
+    origins.sort_by_cached_key(|origin| (origin.pod.line.len(), origin.pod.line.clone(), origin.age));
+    origins
+}
+
+fn stored(state: &State, job: &Key, uid: Uid) -> Vec<Origin> {
+    let mut origins = Vec::new();
+    for (object, output) in state.outputs_of(job).filter(|(_, output)| output.job_uid == uid) {
+        let Some(root) = object.tree().and_then(|tree| tree.root) else { continue };
+        let pod = PodCurves {
+            line: output.slot.to_string(),
+            pod: output.pod.to_string(),
+            cluster: output.member.to_string(),
+            is_interrupted: output.exit_code != Some(0),
+            ..PodCurves::default()
+        };
+        origins.push(Origin { pod, place: Place::Stored(root), age: output.order() });
+    }
+    origins
+}
+
+impl Page {
+    /// Adds a pod, or the reason why its files cannot be read.
+    pub fn add(&mut self, pod: PodCurves, read: Result<Selection, String>) {
+        self.answer.unread += u64::from(read.is_err());
+        let selection =
+            read.unwrap_or_else(|reason| Selection { warnings: vec![reason], ..Selection::default() });
+        self.answer.pending += u64::from(selection.is_partial);
+        self.answer
+            .warnings
+            .extend(selection.warnings.iter().map(|warning| format!("pod {}: {warning}", pod.pod)));
+        self.answer.warnings.truncate(WARNINGS_MAX);
+        for tag in selection.tags {
+            self.tags.insert((!tag.to_lowercase().contains("loss"), tag.len(), tag));
+            if self.tags.len() > TAGS_MAX {
+                self.tags.pop_last();
+            }
+        }
+        self.points += selection.series.iter().map(|series| series.steps.len()).sum::<usize>();
+        self.answer.pods.push(PodCurves { series: selection.series, ..pod });
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.answer.pods.len() >= PODS_MAX || self.points >= POINTS_MAX
+    }
+
+    /// Ends a page that begins at `offset`, of a job with so many pods.
+    pub fn finish(self, offset: usize, pods: usize) -> JobCurves {
+        let end = offset.saturating_add(self.answer.pods.len());
+        let tags = self.tags.into_iter().map(|(.., tag)| tag).collect();
+        JobCurves { tags, next: (end < pods).then_some(end as u64), ..self.answer }
+    }
+}
