@@ -84,6 +84,7 @@ export type IssueRequest = { groups?: Array<string>; request?: string | null; tt
 export type IssuedCredential = { certificate?: string | null; certificateAuthority: string; disabled: boolean; expiresAt: string | null; groups: Array<string>; id: string; token?: string | null; user: string };
 export type ItemKind = "outputs" | "dataset" | "model" | "upload" | "checkpoint" | "folder" | "copy" | "other";
 export type JobCounts = { byStatus: { [key: string]: number } };
+export type JobCurves = { next: number | null; pending: number; pods: Array<PodCurves>; tags: Array<string>; unread: number; warnings: Array<string> };
 export type JobDetail = { clusters: Array<string>; completions: number | null; cost: string; createdAt: string; finishedAt: string | null; gpus: number; headline: string; hourly: string; id: string; idleDueAt: string | null; indexes: IndexGrid | null; kind: string; labels: { [key: string]: string }; lines: Array<PriceLine>; name: string; namespace: string; owner: ObjectRef | null; path: string; pods: Array<JobPod>; podsLeftOut: number; priority: number; queue: string; reason: string; runs: Array<JobRun>; runsLeftOut: number; startedAt: string | null; state: string; succeeded: number; uid: string; usePercent: number | null; user: string };
 export type JobOverCap = { cluster: string; hourly: string; job: string; maxHourlyCost: string };
 export type JobPlan = { chosen: string | null; clusters: Array<ClusterPlan>; deadline: DeadlineOutlook | null; estimate?: Estimate | null; job: string; queue: Standing | null; revision: string; smallestFix: string | null; sooner: Array<Alternative>; split: Split | null; summary: string; verdict: string };
@@ -101,6 +102,8 @@ export type Laggard = { kind: string; name: string; reason: string };
 export type Ledger = { hash: string; missing: Array<Gap>; sequence: number };
 export type Lender = { amount: string; kind: string; name: string };
 export type LineageDataset = { digest: string; name: string; version: string };
+export type LiveFile = { bytes: number; name: string; version: string };
+export type LiveOutputs = { files: Array<LiveFile>; slot: string };
 export type Login = { certificate?: string | null; certificateAuthority: string; disabled: boolean; groups: Array<string>; token?: string | null; user: string };
 export type LoginCode = { code: string; expiresAt: string };
 export type LoginRequest = { code: string };
@@ -132,6 +135,7 @@ export type Past = { jobs: Array<PastJob>; notes: Array<string>; objects: Array<
 export type PastJob = { cost: string; podMs: number; startupMs: number; submittedMs: number; template: number; waitedMs: number };
 export type PlacementReview = { jobs: Array<JobPlan> };
 export type PlanHashRequest = { for?: string | null; planHash: string };
+export type PodCurves = { cluster: string; isInterrupted: boolean; isRunning: boolean; label: string; line: string; pod: string; series: Array<Series> };
 export type PodOutput = { cluster: string; epoch: number; exitCode: number | null; jobUid: string; leftOut: string | null; log: string; pod: string; serial: number; slot: string; tree: StoredTree };
 export type PodProblem = { cluster: string; evidence: string; layer: string; pod: string; pods: number };
 export type PoolDemand = { first: string | null; fitNowhereElse: number; jobs: number; waitCostPerHour: string };
@@ -181,6 +185,7 @@ export type SearchHit = { kind: string; name: string; namespace: string; state: 
 export type SearchResult = { hits: Array<SearchHit> };
 export type Segment = { bytes: number; segment: string; sha256: string };
 export type SegmentList = { anchor: ChainHead; segments: Array<Segment> };
+export type Series = { count: number; folder: string; last: number | null; steps: Array<number>; tag: string; values: Array<number | null> };
 export type ServiceList = { leftOut: number; services: Array<ServiceRow>; silentGateways: Array<string> };
 export type ServiceLoad = { replicas: { [key: string]: number }; traffic: Traffic };
 export type ServiceReplica = { clusters: Array<string>; completions: number | null; cost: string; createdAt: string; deployment: string; finishedAt: string | null; gpus: number; hourly: string; id: string; idleDueAt: string | null; inFlight: number; kind: string; name: string; namespace: string; priority: number; queue: string; ready: boolean; reason: string; startedAt: string | null; state: string; succeeded: number; usePercent: number | null; user: string };
@@ -263,6 +268,7 @@ export type Routes = {
   IMPORT_BUCKET: { method: "POST"; path: "/muster/v1/namespaces/{namespace}/imports"; query: Record<string, never>; request: ImportRequest; answer: Import };
   JOB: { method: "GET"; path: "/muster/v1/namespaces/{namespace}/jobs/{name}"; query: { kind?: string | null }; request: undefined; answer: JobDetail };
   CHECKPOINTS: { method: "GET"; path: "/muster/v1/namespaces/{namespace}/jobs/{name}/checkpoints"; query: { kind?: string | null }; request: undefined; answer: CheckpointList };
+  CURVES: { method: "GET"; path: "/muster/v1/namespaces/{namespace}/jobs/{name}/curves"; query: { kind?: string | null; offset?: number | null; tags?: string | null }; request: undefined; answer: JobCurves };
   DECLARE_JOB_LOST: { method: "POST"; path: "/muster/v1/namespaces/{namespace}/jobs/{name}/declare-lost"; query: { epoch?: number | null; kind?: string | null }; request: Empty; answer: DeclaredLost };
   OUTPUTS: { method: "GET"; path: "/muster/v1/namespaces/{namespace}/jobs/{name}/outputs"; query: { kind?: string | null }; request: undefined; answer: OutputList };
   POSTPONE: { method: "POST"; path: "/muster/v1/namespaces/{namespace}/jobs/{name}/postpone"; query: { kind?: string | null }; request: PostponeRequest; answer: Postponement };
@@ -274,6 +280,8 @@ export type Routes = {
   MOVE_ALIAS: { method: "POST"; path: "/muster/v1/namespaces/{namespace}/models/{name}/aliases/{alias}"; query: Record<string, never>; request: AliasRequest; answer: ModelDetail };
   REGISTER_MODEL: { method: "POST"; path: "/muster/v1/namespaces/{namespace}/models/{name}/versions"; query: Record<string, never>; request: RegisterRequest; answer: ModelVersion };
   DELETE_MODEL_VERSION: { method: "DELETE"; path: "/muster/v1/namespaces/{namespace}/models/{name}/versions/{version}"; query: Record<string, never>; request: undefined; answer: Success };
+  LIVE_OUTPUTS: { method: "GET"; path: "/muster/v1/namespaces/{namespace}/pods/{name}/outputs"; query: Record<string, never>; request: undefined; answer: LiveOutputs };
+  LIVE_FILE: { method: "GET"; path: "/muster/v1/namespaces/{namespace}/pods/{name}/outputs/file"; query: { offset?: number | null; path?: string | null }; request: undefined; answer: unknown };
   TEMPLATES: { method: "GET"; path: "/muster/v1/namespaces/{namespace}/templates"; query: Record<string, never>; request: undefined; answer: TemplateList };
   STORE_USE: { method: "GET"; path: "/muster/v1/namespaces/{namespace}/trees"; query: { id?: string | null; limit?: number | null }; request: undefined; answer: StoreUse };
   REMOVE_TREE: { method: "DELETE"; path: "/muster/v1/namespaces/{namespace}/trees/{name}"; query: Record<string, never>; request: undefined; answer: Success };

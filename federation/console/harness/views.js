@@ -10,6 +10,7 @@ export const PAGES = {
   models: '#/models',
   store: '#/store',
   costs: '#/costs',
+  'game-days': '#/gameDays',
   audit: '#/audit',
   hub: '#/hub',
   submit: '#/submit?template=training',

@@ -72,3 +72,26 @@ test('the store lists what uses the quota, and removes a dataset with its files'
   await tab.main.getByRole('button', { name: 'Remove dataset/flowers' }).waitFor({ state: 'detached' });
   await shows(tab.panel('Stored files'), 'model/iris@1');
 });
+
+test('curves are drawn while a sweep runs, with its interruptions', async (t) => {
+  const { admin, folder } = site.hub;
+  const script = join(folder, 'sweep.sh');
+  writeFileSync(script, `
+    log() { echo "{\\"step\\": $1, \\"loss\\": $2, \\"<b>\\": NaN}" >> $MUSTER_OUTPUT/metrics.jsonl; }
+    if [ $lr = 1 ] && mkdir ${folder}/failed; then log 1 9; log 7 8; exit 1; fi
+    log 5 8.5; log 10 $lr
+    until [ -e ${folder}/more ]; do sleep 0.1; done
+    log 20 0.$lr; exec sleep 600`);
+  await admin.muster(`run -d --name sweep --sweep lr=2,1 --retries 1 -- sh ${script}`);
+  const tab = await site.logIn(t);
+  await tab.visit('#/jobs/default/sweep');
+  const curves = tab.panel('Curves');
+  await showsColumn(curves, 'Last', ['1', '2']);
+  await shows(curves, /1 lr=1\s+7\s/);
+  assert.equal(await curves.locator('.stop').count(), 1);
+  writeFileSync(join(folder, 'more'), '');
+  await showsColumn(curves, 'Last', ['0.1', '0.2']);
+  await tab.checkAccessibility();
+  await curves.getByLabel('Curve', { exact: true }).selectOption('<b>');
+  await showsColumn(curves, 'Last', ['NaN', 'NaN']);
+});

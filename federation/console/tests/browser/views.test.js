@@ -219,3 +219,22 @@ test("every page of a team's member is accessible, and names no job of another t
   assert.ok(received.includes('train-detector'));
   assert.equal(/.{0,200}(pretrain-|reward-model|train-recognizer).{0,200}/.exec(received)?.[0], undefined);
 });
+
+test('the names of jobs stay whole in windows of all usual widths', async (t) => {
+  const tab = await demo.logIn(t);
+  await tab.visit('#/jobs');
+  await shows(tab.main, 'train-large-batch');
+  for (const width of [1024, 1119, 1120, 1280, 1300, 1366, 1440, 1560, 1920]) {
+    await tab.page.setViewportSize({ width, height: 900 });
+    const box = await tab.main.getByRole('columnheader', { name: 'Name' }).boundingBox();
+    assert.ok(box.width >= 190, `${box.width} of ${width} pixels`);
+  }
+});
+
+test('the demo has a model, a Service and a game day', async (t) => {
+  const tab = await demo.logIn(t);
+  for (const [page, text] of [['Models', 'production → 1'], ['Services', '1 of 1'], ['Game days', 'spot-outage']]) {
+    await tab.page.getByRole('navigation').getByRole('link', { name: page }).click();
+    await shows(tab.main, text);
+  }
+});

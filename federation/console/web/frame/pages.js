@@ -7,6 +7,7 @@ import { Fleet } from '../pages/fleet.js';
 import { GameDay } from '../pages/fleet/game_day.js';
 import { Member } from '../pages/fleet/member.js';
 import { Pool } from '../pages/fleet/pool.js';
+import { GameDays } from '../pages/game_days.js';
 import { Hub } from '../pages/hub.js';
 import { Job } from '../pages/job.js';
 import { Jobs } from '../pages/jobs.js';
@@ -29,6 +30,7 @@ export const PAGES = [
   { name: 'models', key: 'm', view: Models, icon: 'M8 1.5l5.5 3v7l-5.5 3-5.5-3v-7zM2.5 4.5l5.5 3 5.5-3M8 7.5v7' },
   { name: 'store', key: 't', view: StoreUsage, icon: 'M1.5 2.5h13v3h-13zM2.5 5.5v8h11v-8M6.5 8.5h3' },
   { name: 'costs', key: 'c', view: Costs, icon: 'M2 14h12M4 11.5V8M8 11.5v-9M12 11.5v-6' },
+  { name: 'gameDays', key: 'd', view: GameDays, icon: 'M9 1.5L3 9h4.5L7 14.5 13 7H8.5z' },
   { name: 'audit', key: 'a', view: Audit, icon: 'M3.5 2h9v12h-9zM6 5.5h4M6 8h4M6 10.5h2' },
   { name: 'hub', key: 'h', view: Hub, icon: 'M6 2h4v4H6zM1.5 10h4v4h-4zM10.5 10h4v4h-4zM7 6l-3 4M9 6l3 4M5.5 12h5' },
 ];

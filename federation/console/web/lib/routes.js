@@ -54,6 +54,7 @@ export const job = ofJob('JOB', '/muster/v1/namespaces/{namespace}/jobs/{name}')
 export const why = ofJob('EXPLAIN_JOB', '/muster/v1/namespaces/{namespace}/jobs/{name}/why');
 export const jobUse = ofJob('JOB_USE', '/muster/v1/namespaces/{namespace}/jobs/{name}/use');
 export const outputs = ofJob('OUTPUTS', '/muster/v1/namespaces/{namespace}/jobs/{name}/outputs');
+export const curves = route('CURVES', '/muster/v1/namespaces/{namespace}/jobs/{name}/curves');
 
 export const models = view('MODELS', '/muster/v1/models');
 export const model = route('MODEL', '/muster/v1/namespaces/{namespace}/models/{name}');

@@ -11,6 +11,7 @@ import { Facts, Heading, Message, Panel, labelList, loaded } from '../parts/layo
 import { joined, memberLink, queueLink } from '../parts/links.js';
 import { State, toneOf } from '../parts/state.js';
 import { Attempts } from './job/attempts.js';
+import { Curves } from './job/curves.js';
 import { Indexes } from './job/indexes.js';
 import { Logs } from './job/logs.js';
 import { Neighbours } from './job/neighbours.js';
@@ -44,6 +45,7 @@ function Details({ job, query }) {
     <div class="columns with-side">
       <div class="stack">
         ${hasFailed && logs}
+        ${job.pods.length > 0 && html`<${Curves} key="curves" job=${job} query=${query} />`}
         <${Place} job=${job} />
         ${job.indexes && html`<${Indexes} grid=${job.indexes} pods=${job.pods} />`}
         ${job.runs.length > 0 && html`<${Attempts} job=${job} />`}

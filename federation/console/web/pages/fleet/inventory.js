@@ -48,7 +48,7 @@ const TRANSFERS = [
 ];
 
 /** @type {Column<api.FleetGameDay>[]} */
-const GAME_DAYS = [
+export const GAME_DAYS = [
   { title: 'Game day', cell: ({ name }) => objectLink({ kind: 'GameDay', namespace: '', name }) },
   { title: 'Phase', cell: (day) => html`<${State} state=${day.phase} />` },
   { title: 'Last verdict', cell: (day) => day.verdict ?? NONE },
