@@ -295,7 +295,7 @@ fn config(args: &AgentArgs) -> anyhow::Result<AgentConfig> {
         replica: args.replica.clone(),
         extras: PodExtras {
             namespaces: args.namespaces.clone(),
-            ..entry.as_ref().map(MemberEntry::extras).unwrap_or_default()
+            ..entry.as_ref().map(MemberEntry::extras).transpose()?.unwrap_or_default()
         },
         uid_range: entry.as_ref().and_then(|entry| entry.uid_range),
         entry: entry.map(|entry| entry.to_agent()).transpose()?,

@@ -16,7 +16,10 @@ pub const GROUPS: [Group; 7] = [
     },
     Group {
         heading: "Follow jobs",
-        commands: &["queue", "why", "wait", "logs", "exec", "attach", "get", "describe", "events", "console"],
+        commands: &[
+            "queue", "why", "wait", "logs", "curves", "exec", "ssh", "attach", "get", "describe", "events",
+            "console",
+        ],
     },
     Group {
         heading: "Data and models",

@@ -209,15 +209,11 @@ impl Api {
         if error.is_timeout() && !error.is_connect() {
             return late();
         }
-        let reason = if error.is_connect() && error.is_timeout() {
-            "no answer within 5 s".to_owned()
-        } else {
-            cause(error)
+        let advice = match error.is_timeout() {
+            true => "no answer within 5 s; the hub or the network is slow, or a firewall drops the connection; try again".to_owned(),
+            false => format!("{}; is `muster up` running?", cause(error)),
         };
-        Failure::unreachable(format!(
-            "cannot reach the hub at {}: {reason}; is `muster up` running?",
-            self.server
-        ))
+        Failure::unreachable(format!("cannot reach the hub at {}: {advice}", self.server))
     }
 }
 

@@ -11,10 +11,12 @@ use std::time::Duration;
 use anyhow::Context;
 use http::Method;
 use muster_api::chaos::InjectRequest;
-use muster_api::files::PrefetchRequest;
+use muster_api::files::{PrefetchRequest, UploadRequest};
 use muster_api::members::DrainRequest;
+use muster_api::models::{AliasRequest, RegisterRequest};
 use muster_api::routes;
 use muster_api::users::IssueRequest;
+use muster_files::{Rules, Scan};
 use muster_member_agent::Manifest;
 use serde_json::{Value, json};
 
@@ -24,7 +26,7 @@ use super::layout::Layout;
 use super::{defaults, settle};
 use crate::client::{Api, Target};
 use crate::exit::Failure;
-use crate::verbs::{documents, typed_yaml};
+use crate::verbs::{documents, files, typed_yaml};
 
 /// The time limit of the script.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -130,6 +132,28 @@ async fn play(layout: &Layout, script: &Script, admin: &Api, users: &Users) -> a
     }
     submit(users, &script.later).await?;
     start_transfer(admin, &script.transfer).await;
+    Box::pin(register_model(admin.clone(), &script.moved.team)).await
+}
+
+/// Gives a team a model with two versions, of which the first is in production.
+async fn register_model(mut admin: Api, team: &str) -> anyhow::Result<()> {
+    const NAME: &str = "detector";
+    team.clone_into(&mut admin.namespace);
+    let folder = tempfile::tempdir()?;
+    for precision in ["0.571", "0.583"] {
+        std::fs::write(
+            folder.path().join("README"),
+            format!("A simulated model with the mAP {precision}.\n"),
+        )?;
+        let scan = Scan::of(folder.path(), Rules::DATASET)?;
+        let tree =
+            Box::pin(files::client(&admin).upload(scan, UploadRequest::default(), &|_| {})).await?.name;
+        let metrics = BTreeMap::from([("mAP".to_owned(), precision.to_owned())]);
+        let request = RegisterRequest { tree, metrics, ..RegisterRequest::default() };
+        admin.call(&routes::REGISTER_MODEL).name(team).name(NAME).body(&request).ask().await?;
+    }
+    let first = AliasRequest { version: Some(1), ..AliasRequest::default() };
+    admin.call(&routes::MOVE_ALIAS).name(team).name(NAME).name("production").body(&first).ask().await?;
     Ok(())
 }
 

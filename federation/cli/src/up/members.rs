@@ -1,5 +1,7 @@
 //! The members file, which lists the members and their resources.
 
+mod site;
+
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -62,6 +64,12 @@ pub struct MemberEntry {
     /// A name for the disk with the member's datasets. Members with the same one copy from each other's folders.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shared_disk: Option<String>,
+    /// Variables for all pods, such as proxies and package mirrors.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub env: BTreeMap<String, Value>,
+    /// The cache that each namespace has on the member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub team_cache: Option<site::TeamCacheEntry>,
     #[serde(default)]
     pub labels: BTreeMap<String, String>,
     #[serde(default)]
@@ -154,9 +162,13 @@ impl MemberEntry {
     }
 
     /// Returns the settings added to Pods beyond their templates.
-    pub fn extras(&self) -> PodExtras {
+    pub fn extras(&self) -> Result<PodExtras, Failure> {
         let fence = self.fence.clone().map(|FenceEntry { address, image }| FenceConfig { address, image });
-        PodExtras { fence, dataset_volume: self.dataset_volume.clone(), namespaces: Vec::new() }
+        Ok(PodExtras {
+            fence,
+            dataset_volume: self.dataset_volume.clone(),
+            ..self.site().map_err(Failure::input)?
+        })
     }
 
     /// Builds the cluster spec. A member without a location is an on-premises site named after the member.
@@ -209,6 +221,8 @@ impl MemberEntry {
             transfer_limit: None,
             cache_size: None,
             shared_disk: None,
+            env: BTreeMap::new(),
+            team_cache: None,
             labels: BTreeMap::new(),
             taints: Vec::new(),
             nodes: Vec::new(),
@@ -397,6 +411,7 @@ fn check(members: &[MemberEntry]) -> Result<(), String> {
             return Err(format!("{}: {address:?} must be HOST:PORT", field("fence.address")));
         }
         member.cache_bytes().and(member.disk_name()).map_err(|reason| field(&reason))?;
+        member.check_site().map_err(|reason| field(&reason))?;
         check_uid_range(member).map_err(|rule| format!("{}: {rule}", field("uidRange")))?;
         for (t, taint) in member.taints.iter().enumerate() {
             let effects = TaintEffect::ALL.map(TaintEffect::as_str);

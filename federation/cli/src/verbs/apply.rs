@@ -187,7 +187,7 @@ impl Target {
         let mut object = merge::placed(object, kind.namespaced.then_some(namespace));
         workdir::check_hub(api, &object).await?;
         match args.dry_run {
-            DryRun::None => workdir::send(api, &mut object, folder, &[]).await?,
+            DryRun::None => workdir::send(api, &mut object, folder, &workdir::Names::default()).await?,
             DryRun::Server => workdir::hash(&mut object, folder).await?,
         }
         Ok(Target {

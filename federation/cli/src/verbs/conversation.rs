@@ -14,7 +14,9 @@ use crate::exit::Failure;
 /// Version of the channel protocol in use.
 pub const PROTOCOL: &str = "v5.channel.k8s.io";
 /// Maximum payload of one message.
-const PART_BYTES: usize = 32 << 10;
+pub const PART_BYTES: usize = 32 << 10;
+/// Closes the channel of standard input.
+pub const END_OF_INPUT: Message = Message::Binary(Bytes::from_static(&[255, 0]));
 
 /// A connection to a command.
 pub type Socket = WebSocketStream<Upgraded>;
@@ -38,7 +40,7 @@ pub async fn hold(socket: Socket, connected: Connected) -> Result<u8, Failure> {
             std::future::pending::<()>().await;
         }
     };
-    let listening = listen(&mut from_hub);
+    let listening = listen(&mut from_hub, tokio::io::stdout(), tokio::io::stderr());
     tokio::select! {
         ended = listening => ended,
         () = speaking => Err(lost("the connection broke")),
@@ -64,7 +66,7 @@ async fn speak(
                 }
                 _ => {
                     open = false;
-                    hub.send(Message::Binary(Bytes::from_static(&[255, 0]))).await?;
+                    hub.send(END_OF_INPUT).await?;
                 }
             },
             _ = resized.recv(), if connected.tty => tell_size(hub).await?,
@@ -75,13 +77,23 @@ async fn speak(
 
 async fn tell_size(hub: &mut (impl Sink<Message, Error = Error> + Unpin)) -> Result<(), Error> {
     let Some((columns, rows)) = terminal::size() else { return Ok(()) };
-    let mut message = vec![4];
-    message.extend_from_slice(json!({"Width": columns, "Height": rows}).to_string().as_bytes());
-    hub.send(Message::Binary(message.into())).await
+    hub.send(size_message(columns.into(), rows.into())).await
 }
 
-async fn listen(hub: &mut (impl Stream<Item = Result<Message, Error>> + Unpin)) -> Result<u8, Failure> {
-    let (mut stdout, mut stderr) = (tokio::io::stdout(), tokio::io::stderr());
+pub fn message(channel: u8, bytes: &[u8]) -> Message {
+    Message::Binary([&[channel], bytes].concat().into())
+}
+
+pub fn size_message(columns: u32, rows: u32) -> Message {
+    message(4, json!({"Width": columns, "Height": rows}).to_string().as_bytes())
+}
+
+/// Copies a command's output until it ends, and returns its exit code.
+pub async fn listen(
+    hub: &mut (impl Stream<Item = Result<Message, Error>> + Unpin),
+    mut stdout: impl AsyncWrite + Unpin,
+    mut stderr: impl AsyncWrite + Unpin,
+) -> Result<u8, Failure> {
     loop {
         let bytes = match hub.next().await {
             Some(Ok(Message::Binary(bytes))) => bytes,

@@ -2,7 +2,7 @@
 //! their cost so far.
 
 mod period;
-mod sheet;
+pub mod sheet;
 
 use clap::{Args, ValueEnum};
 use muster_api::cost::{CostQuery, CostReport, CostRow};

@@ -94,12 +94,12 @@ pub async fn connect(
     socket.map_err(|reply| reply.failure().about(&format!("pod {pod}")))
 }
 
-fn pod_path(namespace: &str, pod: &str) -> String {
+pub fn pod_path(namespace: &str, pod: &str) -> String {
     format!("/api/v1/namespaces/{}/pods/{}", escape(namespace), escape(pod))
 }
 
 /// Returns the container named by the flag or by the default-container annotation.
-fn container(pod: &Value, wanted: Option<&str>) -> Option<String> {
+pub fn container(pod: &Value, wanted: Option<&str>) -> Option<String> {
     let annotated = pod["metadata"]["annotations"]["kubectl.kubernetes.io/default-container"].as_str();
     wanted.or(annotated).map(str::to_owned)
 }
@@ -126,7 +126,7 @@ fn path(pod: &str, how: &str, container: Option<String>, stdin: bool, tty: bool)
 }
 
 /// Resolves the argument to a pod name.
-async fn pod(api: &Api, what: &str) -> Result<String, Failure> {
+pub async fn pod(api: &Api, what: &str) -> Result<String, Failure> {
     let (kind, name) = match what.split_once('/') {
         None => return Ok(what.to_owned()),
         Some(("pod" | "pods" | "po", name)) => return Ok(name.to_owned()),

@@ -17,7 +17,7 @@ pub struct HubArgs {
     kubeconfig: Option<PathBuf>,
     /// Kubeconfig context [default: the current context]
     #[arg(long, value_name = "NAME")]
-    context: Option<String>,
+    pub context: Option<String>,
     /// Namespace [default: the context's; all in overviews such as status, top and queue]
     #[arg(short = 'n', long, value_name = "NAME")]
     pub namespace: Option<String>,
@@ -27,6 +27,17 @@ impl HubArgs {
     /// The hub's API, with the namespace that the flags name.
     pub fn api(&self) -> Result<Api, Failure> {
         Api::new(&self.target()?)
+    }
+
+    /// Returns a value of KUBECONFIG that selects the same files from any folder, unless the default applies.
+    pub fn kubeconfig_variable(&self) -> Option<String> {
+        let files = self
+            .kubeconfig
+            .clone()
+            .map(PathBuf::into_os_string)
+            .or_else(|| std::env::var_os("KUBECONFIG"))?;
+        let absolute = std::env::split_paths(&files).filter_map(|file| std::path::absolute(file).ok());
+        std::env::join_paths(absolute).ok()?.into_string().ok()
     }
 
     /// The query of an overview, which covers all namespaces unless the flag names one.

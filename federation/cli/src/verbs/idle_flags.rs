@@ -183,6 +183,8 @@ mod tests {
             describe
             logs
             exec
+            ssh
+            curves
             attach
             delete
             cancel

@@ -202,7 +202,8 @@ async fn job(api: &Api, part: &LogPart, kind: WorkKind, name: &str, prefix: Pref
     }
     let prefix = prefix.if_several(pods.len() > 1);
     for pod in &pods {
-        if pod.has_started || pods.len() == 1 {
+        // Without any log, the hub's error says why.
+        if pod.has_started || pods.iter().all(|pod| !pod.has_started) {
             copy(api, &LogStreams::default(), part, &pod.name, prefix.of(pod).as_deref()).await?;
         }
     }
@@ -231,7 +232,7 @@ pub struct JobPod {
     pub name: String,
     /// Completion index, in an Indexed job.
     pub rank: Option<u32>,
-    /// Whether the pod is past `Pending` and so may have a log.
+    /// Whether the pod's program has started, so that it may have a log.
     pub has_started: bool,
     /// Sort key (creation time, name), which puts retries after the pods they replace.
     order: (String, String),
@@ -241,6 +242,19 @@ pub struct JobPod {
 pub async fn pods(api: &Api, part: &LogPart, job_uid: &str) -> Result<Vec<JobPod>, Failure> {
     let list = api.request(Method::GET, &part.pods_path(job_uid), None).await?.json()?;
     Ok(read_pods(&list))
+}
+
+/// A pod that is stopped while it waits for its image or its files fails without having started.
+fn has_started(status: &Value) -> bool {
+    let program = &status["containerStatuses"][0];
+    let end = &program["state"]["terminated"];
+    let never_ran =
+        program["state"]["waiting"].is_object() || (end.is_object() && end["startedAt"].is_null());
+    match status["phase"].as_str() {
+        None | Some("Pending") => false,
+        Some("Failed") => !never_ran || program["lastState"]["terminated"].is_object(),
+        Some(_) => true,
+    }
 }
 
 /// Reads a list of pods, the oldest first.
@@ -254,13 +268,17 @@ pub fn read_pods(list: &Value) -> Vec<JobPod> {
     let items = list["items"].as_array().into_iter().flatten().filter(|item| !is_given_up(item));
     let pod = |item: &Value| {
         let name = text(&item["metadata"]["name"]);
-        let phase = item["status"]["phase"].as_str().unwrap_or("Pending");
         let order = (text(&item["metadata"]["creationTimestamp"]), name.clone());
         let labels = &item["metadata"]["labels"];
         // Pods of a JobSet are numbered through all of its jobs.
         let rank = labels["muster.sh/rank"].as_str();
         let rank = rank.or_else(|| labels["batch.kubernetes.io/job-completion-index"].as_str());
-        JobPod { name, rank: rank.and_then(|rank| rank.parse().ok()), has_started: phase != "Pending", order }
+        JobPod {
+            name,
+            rank: rank.and_then(|rank| rank.parse().ok()),
+            has_started: has_started(&item["status"]),
+            order,
+        }
     };
     let mut pods: Vec<JobPod> = items.map(pod).collect();
     pods.sort_by(|a, b| a.order.cmp(&b.order));

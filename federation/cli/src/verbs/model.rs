@@ -1,5 +1,6 @@
 //! `muster model`: registers the versions of models, moves their aliases, and shows where they came from.
 
+mod mlflow;
 mod register;
 mod tables;
 
@@ -27,7 +28,7 @@ pub struct ModelArgs {
 
 #[derive(Subcommand)]
 enum ModelCommand {
-    /// Create a model's next version from a job's outputs, a folder or a bucket
+    /// Create a model's next version from a job's outputs, a folder, a bucket or MLflow
     Register(Common<register::RegisterArgs>),
     /// Point an alias at a version
     Promote(Common<PromoteArgs>),

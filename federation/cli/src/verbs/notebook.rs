@@ -5,12 +5,10 @@
 //! ```
 
 mod folder;
-mod forward;
 mod pod;
 
 use std::net::Ipv4Addr;
-use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use clap::Args;
 use http::{Method, StatusCode};
@@ -23,12 +21,12 @@ use self::pod::Pod;
 use super::hub::HubArgs;
 use super::logs::{LogPart, parse_duration};
 use super::pick::{JobName, WORK};
-use super::run::{JobArgs, PodArgs, create, wait_for_pod};
+use super::run::{JobArgs, PodArgs, Submission, wait_for_pod};
 use super::screen::{self, harmless, warn};
 use super::stream::{self, Lines};
 use super::tracked_job::{POLL, TrackedJob};
 use super::url::{escape, with_query};
-use super::{exec, idle, workdir};
+use super::{exec, forward, idle};
 use crate::client::Api;
 use crate::exit::{Exit, Failure};
 
@@ -38,6 +36,9 @@ const DEFAULT_PORT: u16 = 8888;
 const LABEL: &str = "muster.sh/notebook";
 /// The time between two looks at a running notebook.
 const LOOK: Duration = Duration::from_secs(2);
+/// The command ends after so many connections in a row that lasted less than `SERVED_FOR`.
+const RECONNECTS_MAX: u32 = 30;
+const SERVED_FOR: Duration = Duration::from_secs(300);
 
 /// Arguments of `muster notebook`.
 #[derive(Args)]
@@ -70,7 +71,7 @@ pub async fn run(args: NotebookArgs) -> anyhow::Result<Exit> {
     };
     let mut interrupts = signal(SignalKind::interrupt())?;
     tokio::select! {
-        exit = Box::pin(serve(&mut job, &listener)) => return exit,
+        exit = Box::pin(serve_patiently(&mut job, &listener)) => return exit,
         _ = interrupts.recv() => {}
     }
     warn(&format!(
@@ -136,17 +137,34 @@ async fn submit(api: Api, name: String, mut pod: PodArgs, window: Duration) -> R
     }
     let job = JobArgs::single(name, pod, ["/bin/sh", "-c", pod::PROGRAM].map(str::to_owned).into());
     let facts = job.pod.options.ask(&api, &job.pod.gpus).await?;
-    let mut manifest = job.manifest(&facts)?;
+    let Submission { mut manifest, secret, .. } = job.submission(&facts)?;
     super::run::limits::add(&api, &mut manifest).await;
     let metadata = &mut manifest["metadata"];
     metadata["labels"][LABEL] = json!("true");
     metadata["annotations"][IdleRule::ANNOTATION] = json!(format!("{}s", window.as_secs()));
     metadata["annotations"][JobFiles::OUTPUTS_ANNOTATION] = json!("true");
-    workdir::check_hub(&api, &manifest).await?;
-    workdir::send(&api, &mut manifest, Path::new(""), &[]).await?;
-    let job = create(api, &manifest, has_own_image).await?;
+    job.send_files(&api, &mut manifest).await?;
+    let job = Submission { manifest, secret, has_own_image }.create(api).await?;
     warn(&format!("job/{} created", job.name.name));
     Ok(job)
+}
+
+/// The notebook runs on while the hub is slow or this machine sleeps, so the connection is made again.
+async fn serve_patiently(job: &mut TrackedJob, listener: &TcpListener) -> anyhow::Result<Exit> {
+    let mut failures = 0;
+    loop {
+        let began = Instant::now();
+        let served = Box::pin(serve(job, listener)).await;
+        let failure = served.as_ref().err().and_then(|error| error.downcast_ref::<Failure>());
+        failures = if began.elapsed() > SERVED_FOR { 1 } else { failures + 1 };
+        match failure {
+            Some(failure) if failure.is_unreachable() && !job.has_ended() && failures < RECONNECTS_MAX => {
+                warn(&format!("muster: {failure}; connecting again"))
+            }
+            _ => return served,
+        }
+        tokio::time::sleep(LOOK).await;
+    }
 }
 
 /// Serves one pod after the other, because a preemption or a drain replaces the pod.
@@ -164,7 +182,7 @@ async fn serve(job: &mut TrackedJob, listener: &TcpListener) -> anyhow::Result<E
         tokio::select! {
             ended = wait_for_end(job, &pod.name) => ended?,
             () = print_idle_events(&api, &uid) => {}
-            error = forward::serve(listener, &pod, server.port) => return Err(error.into()),
+            error = forward::serve(listener, &api, &pod.name, server.port) => return Err(error.into()),
         }
         if let Some(outcome) = job.refresh().await? {
             job.check(&outcome).await?;

@@ -1,9 +1,9 @@
 //! `muster run`: submits a command as a Job, prints its log, fetches its outputs and returns its exit code.
 
 mod checkpoints;
+mod env_file;
 pub mod gpus;
 mod headings;
-mod indexes;
 pub mod limits;
 mod manifest;
 pub mod metrics;
@@ -11,32 +11,34 @@ mod options;
 pub mod outputs;
 mod relay;
 pub mod retry;
+pub mod secrets;
 mod shell;
-mod sweep;
+mod submit;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
-use http::{Method, StatusCode};
+use http::Method;
 use muster_model::JobFiles;
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 
-use self::indexes::Indexes;
 pub use self::manifest::{JobArgs, PodArgs};
 use self::options::HubFacts;
 use self::outputs::Outputs;
 pub use self::shell::{CONTAINER, wait_for_pod};
+pub use self::submit::Submission;
 use super::hub::HubArgs;
 use super::logs::LogPart;
 use super::output::DataFormat;
-use super::pick::{JobName, WORK};
+use super::pick::JobName;
+use super::ranking::Ranking;
 use super::screen::{self, harmless, warn};
 use super::tracked_job::{Outcome, TrackedJob, check_outputs};
-use super::{ask, plan, wait, warnings, workdir};
-use crate::client::Api;
+use super::{ask, plan, wait};
 use crate::exit::{Exit, Failure};
+use muster_controller::manifests::indexes::Indexes;
 
 /// Jobs with more pods show their progress instead of their logs, and no table.
 const LOGGED_PODS_MAX: u32 = 1_000;
@@ -50,6 +52,7 @@ Examples:
   muster run --spot --workdir . --checkpoint-dir checkpoints -- python train.py
   muster run --array 200 -- sh -c 'echo shard $JOB_COMPLETION_INDEX'
   muster run --sweep lr=0.1,0.01 --sweep seed=1..5 -- sh -c 'echo $lr $seed'
+  muster run --secret-env HF_TOKEN --workdir . -- uv run train.py
   muster run -it --workdir .
 
 Exit code: that of the command, or of the failed pod with the lowest index; 130 after Ctrl-C.";
@@ -63,6 +66,12 @@ pub struct RunArgs {
     /// Fetch the files in $MUSTER_OUTPUT to this folder; with --dry-run, json and yaml mean -o
     #[arg(long, value_name = "DIR", help_heading = headings::FILES)]
     output: Option<PathBuf>,
+    /// Order the sweep's table by a field of metrics.json or a curve's last value, such as loss or max:accuracy
+    #[arg(long, value_name = "METRIC", requires = "sweep", conflicts_with = "detach", help_heading = headings::PODS)]
+    sort: Option<Ranking>,
+    /// Stop and delete the job that has this --name first
+    #[arg(long, requires = "name")]
+    replace: bool,
     /// Print the job's name and return at once
     #[arg(short, long, conflicts_with = "stdin")]
     detach: bool,
@@ -79,6 +88,12 @@ pub struct RunArgs {
     hub: HubArgs,
 }
 
+/// The form in which the user wants a job's results.
+struct Delivery {
+    folder: Option<PathBuf>,
+    sort: Option<Ranking>,
+}
+
 /// Submits the job and follows it.
 pub async fn run(mut args: RunArgs) -> anyhow::Result<Exit> {
     args.take_format()?;
@@ -90,33 +105,33 @@ pub async fn run(mut args: RunArgs) -> anyhow::Result<Exit> {
         warn(&format!("muster: warning: {}", harmless(&warning)));
     }
     if args.dry_run {
-        let manifest = args.manifest(&HubFacts::default())?;
-        screen::print(&args.format.unwrap_or(DataFormat::Yaml).render(&manifest)?)?;
-        return Ok(Exit::Done);
+        return args.print_manifest();
     }
     args.job.check()?;
     let api = args.hub.api()?;
     let facts = args.job.pod.options.ask(&api, &args.job.pod.gpus).await?;
-    let mut manifest = args.manifest(&facts)?;
-    limits::add(&api, &mut manifest).await;
+    let mut submission = args.submission(&facts)?;
+    limits::add(&api, &mut submission.manifest).await;
     if let Some(warning) = args.job.checkpoint_warning() {
         warn(&format!("muster: warning: {warning}"));
     }
     if args.plan {
-        return plan::show(&api, vec![manifest], None).await;
+        return plan::show(&api, vec![submission.manifest], None).await;
     }
-    workdir::check_hub(&api, &manifest).await?;
-    workdir::send(&api, &mut manifest, Path::new(""), &args.job.possible_paths()).await?;
-    let folder = args.output.as_deref();
-    prepare_folder(folder)?;
-    let mut job = create(api, &manifest, args.job.pod.image.is_some()).await?;
+    args.job.send_files(&api, &mut submission.manifest).await?;
+    prepare_folder(args.output.as_deref())?;
+    if args.replace {
+        submission.free_name(&api).await?;
+    }
+    let mut job = submission.create(api).await?;
+    let delivery = Delivery { folder: args.output, sort: args.sort };
     if args.detach {
         return detach(&job);
     }
-    let Some(session) = args.job.session() else { return Box::pin(attend(job, folder)).await };
+    let Some(session) = args.job.session() else { return Box::pin(attend(job, &delivery)).await };
     let exit = Box::pin(session.hold(&mut job)).await?;
     if job.has_ended() {
-        deliver(&job, folder, &BTreeMap::new()).await?;
+        deliver(&job, &delivery, &BTreeMap::new()).await?;
     }
     Ok(exit)
 }
@@ -136,14 +151,27 @@ impl RunArgs {
         Ok(())
     }
 
-    fn manifest(&self, facts: &HubFacts) -> Result<Value, Failure> {
-        let mut manifest = self.job.manifest(facts)?;
+    fn print_manifest(&self) -> anyhow::Result<Exit> {
+        let Submission { manifest, secret, .. } = self.submission(&HubFacts::default())?;
+        screen::print(&self.format.unwrap_or(DataFormat::Yaml).render(&manifest)?)?;
+        if let Some(secret) = secret {
+            warn(&format!(
+                "muster: the Secret {} is not shown; create it before you apply this Job",
+                secret.name
+            ));
+        }
+        Ok(Exit::Done)
+    }
+
+    fn submission(&self, facts: &HubFacts) -> Result<Submission, Failure> {
+        let mut submission = self.job.submission(facts)?;
+        let manifest = &mut submission.manifest;
         if let Some(namespace) = &self.hub.namespace {
             manifest["metadata"]["namespace"] = json!(namespace);
         }
         let outputs = if self.output.is_some() { "true" } else { "if-supported" };
         manifest["metadata"]["annotations"][JobFiles::OUTPUTS_ANNOTATION] = json!(outputs);
-        Ok(manifest)
+        Ok(submission)
     }
 }
 
@@ -155,36 +183,17 @@ fn prepare_folder(folder: Option<&Path>) -> Result<(), Failure> {
     })
 }
 
-/// Submits a Job, and prints the hub's warnings.
-pub async fn create(api: Api, manifest: &Value, has_own_image: bool) -> Result<TrackedJob, Failure> {
-    let name = manifest["metadata"]["name"].as_str().unwrap_or_default().to_owned();
-    let name = JobName { kind: WORK[0], namespace: api.namespace.clone(), name };
-    let about = |failure: Failure| failure.about(&format!("job {}", name.name));
-    let mut reply =
-        api.request(Method::POST, &name.collection_path(), Some(manifest)).await.map_err(about)?;
-    if reply.status == StatusCode::CONFLICT {
-        return Err(Failure::negative(format!(
-            "--name: job {} already exists; choose another name, or delete that job",
-            name.name
-        )));
-    }
-    // A warning about the default image would concern nothing that the user wrote.
-    reply.warnings.retain(|warning| has_own_image || !warning.contains(".image "));
-    warnings::print(&reply);
-    Ok(TrackedJob { object: reply.json()?, api, name })
-}
-
 fn detach(job: &TrackedJob) -> anyhow::Result<Exit> {
     screen::print(&format!("job/{}\n", job.name.name))?;
     Ok(Exit::Done)
 }
 
 /// Follows the job to its end, or until Ctrl-C.
-async fn attend(mut job: TrackedJob, folder: Option<&Path>) -> anyhow::Result<Exit> {
+async fn attend(mut job: TrackedJob, delivery: &Delivery) -> anyhow::Result<Exit> {
     let mut interrupts = signal(SignalKind::interrupt())?;
     warn(&format!("job/{} created", job.name.name));
     tokio::select! {
-        exit = Box::pin(follow(&mut job, folder)) => return exit,
+        exit = Box::pin(follow(&mut job, delivery)) => return exit,
         _ = interrupts.recv() => {}
     }
     if job.has_ended() {
@@ -198,7 +207,7 @@ async fn attend(mut job: TrackedJob, folder: Option<&Path>) -> anyhow::Result<Ex
     Ok(Exit::Code(INTERRUPTED))
 }
 
-async fn follow(job: &mut TrackedJob, folder: Option<&Path>) -> anyhow::Result<Exit> {
+async fn follow(job: &mut TrackedJob, delivery: &Delivery) -> anyhow::Result<Exit> {
     let outcome = if logged_pods(&job.object).is_some() {
         relay::print_logs(job).await?
     } else {
@@ -216,7 +225,7 @@ async fn follow(job: &mut TrackedJob, folder: Option<&Path>) -> anyhow::Result<E
         let path = LogPart::followed(&job.name.namespace).pods_path(job.uid());
         codes = exit_codes(&job.get(&path).await?.json()?);
     }
-    let delivered = deliver(job, folder, &codes).await;
+    let delivered = deliver(job, delivery, &codes).await;
     if checked.is_ok() {
         return delivered.map(|()| Exit::Done);
     }
@@ -242,7 +251,7 @@ fn table_rows(job: &Value) -> Option<u32> {
 /// Prints the table of a sweep, and fetches the outputs or says how to.
 async fn deliver(
     job: &TrackedJob,
-    folder: Option<&Path>,
+    delivery: &Delivery,
     exit_codes: &BTreeMap<Option<u32>, i64>,
 ) -> anyhow::Result<()> {
     let outputs = Outputs::ask(&job.api, &job.name, &job.object).await;
@@ -251,12 +260,20 @@ async fn deliver(
         if let Ok(outputs) = &outputs {
             found = Box::pin(metrics::read(outputs, exit_codes)).await;
         }
-        screen::print(&metrics::table(&Indexes::of(&job.object), pods, exit_codes, &found))?;
+        let mut rows: Vec<u32> = (0..pods).collect();
+        if let Some(ranking) = &delivery.sort {
+            match ranking.complete(&job.api, &job.name, &mut found).await {
+                Ok(()) => ranking.sort(&mut rows, &found),
+                Err(failure) => warn(&format!("muster: warning: the table is not sorted: {failure}")),
+            }
+        }
+        let first = delivery.sort.as_ref().map(|ranking| ranking.metric.as_str());
+        screen::print(&metrics::table(&Indexes::of(&job.object), &rows, exit_codes, &found, first))?;
     }
     let stored = outputs.iter().flat_map(Outputs::all).collect::<Vec<_>>();
     let has_lost_outputs = outputs::print_warnings(&job.api, &job.name, &job.object, &stored).await;
     let complete = check_outputs(&job.name, &job.object);
-    let Some(folder) = folder else {
+    let Some(folder) = &delivery.folder else {
         // Failed pods always store their logs, which the user has just seen.
         if outputs.is_ok_and(|outputs| outputs.items.iter().any(|item| item.exit_code == Some(0))) {
             warn(&how_to_fetch(&job.name));

@@ -6,10 +6,10 @@ use super::access::{auth, team, user};
 use super::replay::{simulate, whatif};
 use super::run::{outputs, retry};
 use super::{
-    apply, audit, backup, burst, ca, cancel, chaos, checkpoint, cluster, completion, console, cost, dataset,
-    delete, describe, events, exec, gameday, gateway, get, idle, import, inspect, kubeconfig, logs, lost,
-    model, new, notebook, plan, prices, queue, replicas, restore, secrets, services, status, store, top,
-    upgrade, wait, why,
+    apply, audit, backup, burst, ca, cancel, chaos, checkpoint, cluster, completion, console, cost, curves,
+    dataset, delete, describe, events, exec, gameday, gateway, get, idle, import, inspect, kubeconfig, logs,
+    lost, model, new, notebook, plan, prices, queue, replicas, restore, secrets, services, ssh, status,
+    store, top, upgrade, wait, why,
 };
 use crate::exit::Exit;
 
@@ -38,6 +38,10 @@ pub enum Verb {
     Logs(logs::LogsArgs),
     /// Run a command in a pod
     Exec(exec::ExecArgs),
+    /// Reach a pod with ssh, scp, rsync or an editor
+    Ssh(ssh::SshArgs),
+    /// Plot the loss and other scalars that a job has logged
+    Curves(curves::CurvesArgs),
     /// Stream a pod's output from now on
     Attach(exec::AttachArgs),
     /// Delete objects and wait until they are gone
@@ -136,6 +140,8 @@ pub async fn run(verb: Verb) -> anyhow::Result<Exit> {
         Verb::Describe(args) => describe::run(args).await,
         Verb::Logs(args) => logs::run(args).await,
         Verb::Exec(args) => exec::exec(args).await,
+        Verb::Ssh(args) => Box::pin(ssh::run(args)).await,
+        Verb::Curves(args) => Box::pin(curves::run(args)).await,
         Verb::Attach(args) => exec::attach(args).await,
         Verb::Delete(args) => delete::run(args).await,
         Verb::Cancel(args) => cancel::run(args).await,

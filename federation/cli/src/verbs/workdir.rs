@@ -22,6 +22,15 @@ use crate::exit::Failure;
 const NAMED_MAX: usize = 5;
 const IGNORE_FILES: [&str; 2] = [".gitignore", ".musterignore"];
 
+/// Files that a command names.
+#[derive(Default)]
+pub struct Names<'a> {
+    /// Words of the command: a warning tells if one names a file that stays behind.
+    pub needed: &'a [&'a str],
+    /// Files whose values go into a Secret, and so must not reach the store.
+    pub secret: &'a [PathBuf],
+}
+
 /// Accepts packs without storing them.
 struct Nowhere;
 
@@ -46,16 +55,18 @@ pub async fn check_hub(api: &Api, object: &Value) -> Result<(), Failure> {
 }
 
 /// Sends the object's working folder to its namespace, if it names one by a path. That path starts at `base`.
-/// `needed` are words of the command: a warning tells if one names a file that stays behind.
-pub async fn send(api: &Api, object: &mut Value, base: &Path, needed: &[&str]) -> Result<(), Failure> {
+pub async fn send(api: &Api, object: &mut Value, base: &Path, names: &Names<'_>) -> Result<(), Failure> {
     let mut api = api.clone();
     if let Some(namespace) = object["metadata"]["namespace"].as_str() {
         namespace.clone_into(&mut api.namespace);
     }
     let Some(annotation) = local_path(object) else { return Ok(()) };
     let folder = folder_of(annotation, base);
-    let scan = scan(&folder).map_err(|failure| about(failure, &folder))?;
-    if let Some(file) = needed.iter().find(|word| stays_behind(word, &folder, &scan)) {
+    let mut scan = scan(&folder).map_err(|failure| about(failure, &folder))?;
+    for file in names.secret {
+        scan.ignore(file);
+    }
+    if let Some(file) = names.needed.iter().find(|word| stays_behind(word, &folder, &scan)) {
         warn(&format!(
             "muster: warning: {} is not sent: an ignore file excludes it, or it is outside of the working folder",
             harmless(file)
@@ -71,10 +82,13 @@ pub async fn hash(object: &mut Value, base: &Path) -> Result<(), Failure> {
     let Some(annotation) = local_path(object) else { return Ok(()) };
     let folder = folder_of(annotation, base);
     let scan = scan(&folder).map_err(|failure| about(failure, &folder))?;
-    let hashed = Box::pin(muster_files::upload(&Nowhere, scan, &|_| {})).await;
-    let digest = hashed.map_err(|error| about(error.into(), &folder))?;
-    *annotation = digest.to_string().into();
+    *annotation = digest_of(scan).await.map_err(|failure| about(failure, &folder))?.into();
     Ok(())
+}
+
+/// Returns the digest that a folder would have in the store.
+pub async fn digest_of(scan: Scan) -> Result<String, Failure> {
+    Ok(Box::pin(muster_files::upload(&Nowhere, scan, &|_| {})).await?.to_string())
 }
 
 /// Replaces a path with any digest. A plan depends only on whether there is a working folder.
@@ -172,6 +186,7 @@ fn stays_behind(word: &str, folder: &Path, scan: &Scan) -> bool {
 }
 
 async fn upload(api: &Api, scan: Scan, folder: &Path) -> Result<String, Failure> {
+    let left_out = left_out(scan.ignored.clone());
     let bar = Bar::new("sending");
     let last = Mutex::new(Progress::default());
     let report = |progress: Progress| {
@@ -188,7 +203,24 @@ async fn upload(api: &Api, scan: Scan, folder: &Path) -> Result<String, Failure>
         HumanBytes(total_bytes),
         HumanBytes(moved_bytes)
     ));
+    if !left_out.is_empty() {
+        warn(&format!("left out: {left_out}"));
+    }
     Ok(stored.name)
+}
+
+/// Lists ignored names. Outer ones and folders come first, and the caches of tools last.
+fn left_out(mut names: Vec<String>) -> String {
+    const SHOWN_MAX: usize = 10;
+    names.sort_by_cached_key(|name| {
+        let is_cache = name.ends_with("__pycache__/") || name.ends_with("_cache/");
+        (is_cache, Path::new(name).iter().count(), !name.ends_with('/'), name.clone())
+    });
+    let others = names.split_off(names.len().min(SHOWN_MAX));
+    if !others.is_empty() {
+        names.push(format!("and {} more", others.len()));
+    }
+    names.join(", ")
 }
 
 #[cfg(test)]

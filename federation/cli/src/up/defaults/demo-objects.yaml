@@ -56,3 +56,21 @@ spec:
   faults: [{kind: drain, for: 60s, targets: {members: {names: [sim-gcp-spot]}}}]
   probes: [noLostJob, noDoubleRun]
   limits: {members: 1, gpus: 32, duration: 5m}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: detector, namespace: vision}
+spec:
+  selector: {matchLabels: {app: detector}}
+  template:
+    metadata:
+      labels: {app: detector, project: detection, muster.sh/simulated: "true"}
+      annotations: {muster.sh/simulated-seconds: "2592000", muster.sh/simulated-gpu-activity: "45"}
+    spec:
+      nodeSelector: {nvidia.com/gpu.product: NVIDIA-L4}
+      containers: [{name: main, image: "example/detection:1", ports: [{containerPort: 8080}], resources: {limits: {nvidia.com/gpu: 1}}}]
+---
+apiVersion: v1
+kind: Service
+metadata: {name: detector, namespace: vision}
+spec: {selector: {app: detector}, ports: [{port: 8080}]}

@@ -13,7 +13,7 @@ const DEFAULT_LENGTH: DurationMs = DurationMs::from_secs(30 * 86_400);
 /// The flags that select the period of a report.
 #[derive(Args)]
 pub struct PeriodArgs {
-    /// Start of the period: a duration such as 12h, a day such as 2026-11-01, or an RFC 3339 time [default: 30d
+    /// Start of the period: a duration such as 12h, a day such as yesterday or 2026-11-01, or an RFC 3339 time [default: 30d
     /// before --until]
     #[arg(long, value_name = "DURATION|DAY|TIME")]
     since: Option<String>,
@@ -43,11 +43,13 @@ impl PeriodArgs {
             })
         };
         let until = match &self.until {
-            Some(text) => Some(bound("--until", text, day(text).and_then(|day| day.tomorrow().ok()))?),
+            Some(text) => {
+                Some(bound("--until", text, day(text, now, &zone).and_then(|day| day.tomorrow().ok()))?)
+            }
             None => None,
         };
         let since = match &self.since {
-            Some(text) => bound("--since", text, day(text))?,
+            Some(text) => bound("--since", text, day(text, now, &zone))?,
             None => TimeMs(until.unwrap_or(now).min(now).0.saturating_sub(DEFAULT_LENGTH.0)),
         };
         if let Some(until) = until.filter(|until| *until <= since) {
@@ -67,14 +69,22 @@ pub fn time_of(flag: &str, text: &str, now: TimeMs) -> Result<TimeMs, Failure> {
     if let Ok(DurationMs(ms)) = muster_controller::parse_duration(text) {
         return Ok(TimeMs(now.0.saturating_sub(ms)));
     }
+    if let Some(midnight) = day(text, now, &TimeZone::UTC).and_then(|day| start_of(day, &TimeZone::UTC)) {
+        return Ok(midnight);
+    }
     muster_controller::parse_time(text).map_err(|_| {
         Failure::usage(format!("{flag} {text:?}: must be a duration such as 30d or 12h, or an RFC 3339 time"))
     })
 }
 
 /// Parses a day. `Date::from_str` would also take a time, and drop its hours.
-fn day(text: &str) -> Option<Date> {
-    Date::strptime("%Y-%m-%d", text).ok().filter(|day| day.to_string() == text)
+fn day(text: &str, now: TimeMs, zone: &TimeZone) -> Option<Date> {
+    let today = zone.to_datetime(jiff::Timestamp::from_millisecond(now.0.try_into().ok()?).ok()?).date();
+    match text {
+        "today" => Some(today),
+        "yesterday" => today.yesterday().ok(),
+        _ => Date::strptime("%Y-%m-%d", text).ok().filter(|day| day.to_string() == text),
+    }
 }
 
 fn start_of(day: Date, zone: &TimeZone) -> Option<TimeMs> {

@@ -9,27 +9,33 @@ use muster_api::{routes, to_json};
 use muster_model::{Epoch, Key};
 
 use super::Shown;
+use super::mlflow::{self, Import};
 use crate::client::Api;
 use crate::exit::Failure;
 use crate::verbs::dataset::add::{SourceArgs, import_request, upload};
 use crate::verbs::files;
 use crate::verbs::pick::{JobName, WorkKind};
+use crate::verbs::ranking::Ranking;
 use crate::verbs::run::metrics;
-use crate::verbs::run::outputs::{list, print_warnings, read_job};
+use crate::verbs::run::outputs::{Outputs, index_of, list, print_warnings, read_job};
 use crate::verbs::screen::{harmless, warn};
-use crate::verbs::tracked_job::check_outputs;
+use crate::verbs::tracked_job::{check_outputs, outcome};
+use muster_controller::manifests::indexes::Indexes;
 
 /// Arguments of `muster model register`.
 #[derive(Args)]
 pub struct RegisterArgs {
     /// The model's name
     name: String,
-    /// A job's outputs, a folder to upload, or s3://, gs:// or az://BUCKET/PREFIX to read in place
+    /// A job's outputs, a folder to upload, mlflow://NAME@ALIAS to copy, or s3://, gs:// or az://BUCKET/PREFIX to read in place
     #[arg(long, value_name = "job/NAME|FOLDER|URL")]
     from: String,
     /// The pod whose outputs to take, if several of the job's pods have some
     #[arg(long)]
     index: Option<String>,
+    /// Take the sweep's successful pod with the best field of metrics.json, or last value of a curve
+    #[arg(long, value_name = "min|max:METRIC", conflicts_with = "index", value_parser = Ranking::explicit)]
+    best: Option<Ranking>,
     /// A result of training; may be repeated [default: the numbers in the files' metrics.json]
     #[arg(long, value_name = "NAME=VALUE", value_parser = metric)]
     metric: Vec<(String, String)>,
@@ -39,11 +45,33 @@ pub struct RegisterArgs {
 
 pub(super) async fn run(api: Api, args: RegisterArgs) -> anyhow::Result<Shown> {
     files::require_route(&api, routes::MODELS.path, "models").await?;
-    let tree = Box::pin(tree(&api, &args)).await?;
+    let is_job = args.from.contains('/') && WorkKind::given_in(&args.from).is_some();
+    if !is_job && (args.index.is_some() || args.best.is_some()) {
+        return Err(Failure::usage(
+            "--index names a pod of a job, and so does --best; leave it out for other sources",
+        )
+        .into());
+    }
+    let (tree, known_metrics) = match (args.from.strip_prefix(mlflow::SCHEME), &args.best) {
+        (Some(source), _) => match Box::pin(mlflow::import(&api, &args.name, source)).await? {
+            Import::Known(copy) => {
+                let text = format!("{}@{} already has {}\n", args.name, copy.version, args.from);
+                return Ok(Shown { text, json: to_json(&copy) });
+            }
+            Import::New { folder, origin } => {
+                (Box::pin(tree(&api, folder.path(), &args.flags)).await?, origin)
+            }
+        },
+        (None, Some(ranking)) => Box::pin(best(&api, &args.from, ranking)).await?,
+        (None, None) if is_job => (Box::pin(outputs(&api, &args)).await?, BTreeMap::new()),
+        (None, None) => (Box::pin(tree(&api, Path::new(&args.from), &args.flags)).await?, BTreeMap::new()),
+    };
     let mut metrics = BTreeMap::from_iter(args.metric);
     if metrics.is_empty() {
-        metrics = Box::pin(stored_metrics(&api, &tree)).await;
+        let stored = Box::pin(stored_metrics(&api, &tree)).await;
+        metrics.extend(stored.into_iter().take(RegisterRequest::ITEMS_MAX - known_metrics.len()));
     }
+    metrics.extend(known_metrics);
     let request = RegisterRequest {
         tree,
         metrics,
@@ -55,18 +83,9 @@ pub(super) async fn run(api: Api, args: RegisterArgs) -> anyhow::Result<Shown> {
     Ok(Shown { text: format!("{}@{} registered\n", args.name, version.version), json: to_json(&version) })
 }
 
-/// Returns the name of the tree with the files.
-async fn tree(api: &Api, args: &RegisterArgs) -> anyhow::Result<String> {
-    if args.from.contains('/') && WorkKind::given_in(&args.from).is_some() {
-        return Ok(outputs(api, args).await?);
-    }
-    if args.index.is_some() {
-        return Err(
-            Failure::usage("--index names a pod of a job; leave it out for a folder or a bucket").into()
-        );
-    }
-    let source = Path::new(&args.from);
-    Ok(match import_request(source, &args.flags)? {
+/// Returns the name of the tree with the files of a folder or a bucket.
+async fn tree(api: &Api, source: &Path, flags: &SourceArgs) -> anyhow::Result<String> {
+    Ok(match import_request(source, flags)? {
         Some(request) => {
             api.call(&routes::IMPORT_BUCKET)
                 .name(&api.namespace)
@@ -76,7 +95,7 @@ async fn tree(api: &Api, args: &RegisterArgs) -> anyhow::Result<String> {
                 .into_typed()
                 .digest
         }
-        None => upload(api, source.to_owned(), args.flags.allowed_regions.clone()).await?.digest,
+        None => upload(api, source.to_owned(), flags.allowed_regions.clone()).await?.digest,
     })
 }
 
@@ -96,9 +115,51 @@ async fn outputs(api: &Api, args: &RegisterArgs) -> Result<String, Failure> {
     let problem = match items.as_slice() {
         [one] => return Ok(one.tree.name.clone()),
         [] => "has no such outputs of a successful pod",
-        _ => "has outputs of several pods, so choose one with --index",
+        _ => "has outputs of several pods, so choose one with --index or --best",
     };
     Err(Failure::negative(format!("{0} {problem}; see `muster outputs {0} --list`", args.from)))
+}
+
+/// Returns the tree of a sweep's best index, and its value.
+async fn best(
+    api: &Api,
+    reference: &str,
+    ranking: &Ranking,
+) -> Result<(String, BTreeMap<String, String>), Failure> {
+    let job = JobName::parse(reference, &api.namespace);
+    let object = read_job(api, &job).await?;
+    if !object.is_null() && outcome(&object).is_none() {
+        return Err(Failure::negative(format!(
+            "--best: {reference} has not ended; run `muster wait` first, or use --index"
+        )));
+    }
+    check_outputs(&job, &object)?;
+    let mut outputs = Outputs::ask(api, &job, &object).await?;
+    outputs.items.retain(|item| item.exit_code == Some(0));
+    let mut found = metrics::read(&outputs, &BTreeMap::new()).await;
+    ranking.complete(api, &job, &mut found).await?;
+    let scored = outputs
+        .items
+        .iter()
+        .filter_map(|item| Some((ranking.value(index_of(item)?, &found)?, index_of(item)?, item)));
+    let count = scored.clone().count();
+    let metric = &ranking.metric;
+    let Some((value, index, item)) = scored.min_by(|one, other| ranking.compare(Some(one.0), Some(other.0)))
+    else {
+        return Err(Failure::negative(format!(
+            "--best: no successful index of {reference} has a finite {metric}; see `muster curves {reference}`"
+        )));
+    };
+    print_warnings(api, &job, &object, &[item]).await;
+    let value = serde_json::json!(value).to_string();
+    warn(&format!(
+        "index {} is the best of {count}, with {metric} {value}",
+        harmless(&Indexes::of(&object).label(index))
+    ));
+    Ok((
+        item.tree.name.clone(),
+        BTreeMap::from_iter(RegisterRequest::fits(metric).then(|| (metric.clone(), value))),
+    ))
 }
 
 /// Returns the numbers in the tree's `metrics.json` that the hub takes. A bad file costs only the metrics.

@@ -5,3 +5,4 @@ pub const FILES: &str = "Code, data and results";
 pub const PLACE: &str = "Where and when";
 pub const PODS: &str = "Several pods";
 pub const CHECKPOINTS: &str = "Checkpoints";
+pub const VARIABLES: &str = "Variables and secrets";

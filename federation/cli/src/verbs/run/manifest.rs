@@ -9,14 +9,14 @@ use muster_model::{JobFiles, ModelUse};
 use serde_json::{Value, json};
 
 use super::gpus::Gpus;
-use super::headings::{FILES, PLACE, PODS, RESOURCES};
-use super::indexes::SWEEP_ANNOTATION;
+use super::headings::{FILES, PLACE, PODS, RESOURCES, VARIABLES};
 use super::options::{HubFacts, OptionArgs};
 use super::shell::{CONTAINER, KEEPER, Session};
-use super::sweep::{self, Axis, PODS_MAX};
 use crate::exit::Failure;
 use crate::verbs::screen::warn;
 use crate::verbs::terminal::is_terminal;
+use muster_controller::manifests::indexes::SWEEP_ANNOTATION;
+use muster_controller::manifests::sweep::{self, Axis, PODS_MAX};
 
 const DEFAULT_IMAGE: &str = "busybox";
 
@@ -74,15 +74,20 @@ pub struct PodArgs {
     /// Send this folder, without .git and what git ignores or .musterignore excludes, and run in a copy of it
     #[arg(long, value_name = "DIR", help_heading = FILES)]
     workdir: Option<String>,
-    /// Shell script that runs before the command, such as 'pip install -r requirements.txt'
+    /// Shell script that runs before the command, such as 'uv sync'
     #[arg(long, value_name = "SCRIPT", help_heading = FILES)]
     setup: Option<String>,
+    /// Do without $MUSTER_CACHE, in which uv, pip, conda and Hugging Face otherwise keep their downloads
+    #[arg(long, help_heading = FILES)]
+    pub no_cache: bool,
     /// Model that the job reads, at $MUSTER_MODEL_NAME or at PATH; may be repeated
     #[arg(long, value_name = "NAME@ALIAS[:PATH]", help_heading = FILES)]
     model: Vec<String>,
     /// Environment variable; may be repeated
-    #[arg(short, long, value_name = "NAME=VALUE", value_parser = variable, help_heading = FILES)]
+    #[arg(short, long, value_name = "NAME=VALUE", value_parser = variable, help_heading = VARIABLES)]
     env: Vec<(String, String)>,
+    #[command(flatten)]
+    pub secrets: super::secrets::SecretArgs,
     #[command(flatten)]
     pub options: OptionArgs,
     /// LocalQueue to wait in [default: the one named default, if any]
@@ -112,7 +117,7 @@ impl JobArgs {
 
     /// Refuses flags that no hub would accept.
     pub fn check(&self) -> Result<(), Failure> {
-        sweep::launcher(&self.sweep)?;
+        sweep::launcher(&self.sweep).map_err(Failure::usage)?;
         let mut seen = BTreeSet::new();
         for name in self.pod.env.iter().map(|(name, _)| name).chain(self.sweep.iter().map(|axis| &axis.name))
         {
@@ -207,7 +212,11 @@ impl JobArgs {
 
     /// Returns the size of an array or sweep.
     fn array_pods(&self) -> Result<Option<u32>, Failure> {
-        if self.sweep.is_empty() { Ok(self.array) } else { sweep::combinations(&self.sweep).map(Some) }
+        if self.sweep.is_empty() {
+            Ok(self.array)
+        } else {
+            sweep::combinations(&self.sweep).map(Some).map_err(Failure::usage)
+        }
     }
 
     fn counts(&self) -> Result<Value, Failure> {
@@ -264,7 +273,7 @@ impl JobArgs {
     }
 
     fn container(&self) -> Result<Value, Failure> {
-        let launcher = sweep::launcher(&self.sweep)?;
+        let launcher = sweep::launcher(&self.sweep).map_err(Failure::usage)?;
         let command: Vec<_> = launcher.iter().chain(&self.command).map(|word| literal(word)).collect();
         let image = self.pod.image.as_deref().unwrap_or(DEFAULT_IMAGE);
         let mut container =

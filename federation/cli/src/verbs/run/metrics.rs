@@ -7,10 +7,10 @@ use futures::{StreamExt, stream};
 use muster_files::{Client, Error, read_file};
 use serde_json::{Map, Value};
 
-use super::indexes::Indexes;
 use super::outputs::{Outputs, index_of};
 use crate::verbs::grid::grid;
 use crate::verbs::screen::{harmless, warn};
+use muster_controller::manifests::indexes::Indexes;
 
 const FILE: &str = "metrics.json";
 const FILE_BYTES_MAX: u64 = 64 << 10;
@@ -18,8 +18,7 @@ const PARALLEL: usize = 8;
 const METRICS_MAX: usize = 12;
 const CELL_CHARS_MAX: usize = 40;
 
-/// The top-level fields of each index's file.
-pub type Metrics = BTreeMap<u32, Map<String, Value>>;
+pub use crate::verbs::ranking::Metrics;
 
 /// Reads all pods' files. One that cannot be read causes a warning.
 pub async fn read(outputs: &Outputs, exit_codes: &BTreeMap<Option<u32>, i64>) -> Metrics {
@@ -72,16 +71,19 @@ pub fn parse(bytes: &[u8]) -> Option<Map<String, Value>> {
     serde_json::from_str(&text).ok()
 }
 
-/// Formats one row for each of the Job's `pods`.
+/// Formats one row for each of these indexes. The metric `first` leads the others.
 pub fn table(
     indexes: &Indexes,
-    pods: u32,
+    rows: &[u32],
     exit_codes: &BTreeMap<Option<u32>, i64>,
     metrics: &Metrics,
+    first: Option<&str>,
 ) -> String {
     let fields = metrics.values().flatten().filter(|(_, value)| !value.is_array() && !value.is_object());
     let names: BTreeSet<&str> = fields.map(|(name, _)| name.as_str()).collect();
-    let names: Vec<&str> = names.into_iter().take(METRICS_MAX).collect();
+    let mut names = Vec::from_iter(names);
+    names.sort_by_key(|name| Some(*name) != first);
+    names.truncate(METRICS_MAX);
     let mut header = vec!["INDEX".to_owned()];
     header.extend(indexes.axes.iter().map(|axis| axis.name.clone()));
     header.push("EXIT".to_owned());
@@ -98,7 +100,7 @@ pub fn table(
         }));
         row
     };
-    let rows: Vec<_> = (0..pods).map(row).collect();
+    let rows: Vec<_> = rows.iter().copied().map(row).collect();
     grid(&header.iter().map(String::as_str).collect::<Vec<_>>(), &rows)
 }
 
@@ -131,7 +133,7 @@ mod tests {
             1       1     3      NaN    -
             2       10    -      -      -
         "#]]
-        .assert_eq(&table(&Indexes::of(&job), 3, &exit_codes, &metrics));
+        .assert_eq(&table(&Indexes::of(&job), &[0, 1, 2], &exit_codes, &metrics, None));
         assert_eq!(parse(b"[1]"), None);
     }
 }

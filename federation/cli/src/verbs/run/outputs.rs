@@ -1,6 +1,8 @@
 //! `muster outputs`: fetches, lists or removes the stored outputs of a job's pods.
 
 mod checkpoint;
+mod follow;
+mod mirror;
 mod warnings;
 
 use std::cmp::Reverse;
@@ -16,8 +18,7 @@ use muster_model::JobFiles;
 use serde_json::Value;
 
 pub use self::warnings::print_warnings;
-use super::indexes::Indexes;
-use crate::client::Api;
+use crate::client::{Api, Target};
 use crate::exit::{Exit, Failure};
 use crate::verbs::files::{self, Bar};
 use crate::verbs::grid::grid;
@@ -25,7 +26,8 @@ use crate::verbs::hub::HubArgs;
 use crate::verbs::output::DataFormat;
 use crate::verbs::pick::JobName;
 use crate::verbs::screen::{self, harmless, warn};
-use crate::verbs::tracked_job::{check_outputs, outcome};
+use crate::verbs::tracked_job::{Outcome, TrackedJob, check_outputs, outcome};
+use muster_controller::manifests::indexes::Indexes;
 
 /// Arguments of `muster outputs`.
 #[derive(Args)]
@@ -36,6 +38,9 @@ pub struct OutputsArgs {
     /// Folder for the files, with one folder per pod if there are several [default: JOB-outputs]
     #[arg(long, value_name = "DIR")]
     to: Option<PathBuf>,
+    /// Keep the folder up to date while the job runs, for example for TensorBoard
+    #[arg(short, long, conflicts_with_all = ["list", "output", "earlier", "remove", "checkpoint"])]
+    follow: bool,
     /// Remove the outputs from the hub; they are fetched first only with --to
     #[arg(long)]
     remove: bool,
@@ -65,6 +70,8 @@ pub struct Outputs {
     indexes: Indexes,
     /// Whether the job has one pod, apart from its replacements.
     is_single: bool,
+    /// Whether the job has succeeded by stopping pods, as a RayJob does with its cluster.
+    stops_own_pods: bool,
 }
 
 /// Fetches, lists or removes the outputs.
@@ -81,7 +88,15 @@ pub async fn run(args: OutputsArgs) -> anyhow::Result<Exit> {
         return Ok(Exit::Done);
     }
     files::require_store(&api).await?;
-    let job = read_job(&api, &name).await?;
+    let mut job = read_job(&api, &name).await?;
+    let mut mirrors = follow::Mirrors::default();
+    if args.follow && stores_outputs(&job) {
+        files::require_route(&api, routes::LIVE_OUTPUTS.path, "outputs of running pods").await?;
+        let polling = Api::polling(&Target { namespace: name.namespace.clone(), ..args.hub.target()? })?;
+        let mut tracked = TrackedJob { api: polling, name: name.clone(), object: job };
+        Box::pin(mirrors.follow(&mut tracked, &args.folder(&name))).await?;
+        job = tracked.object;
+    }
     if let Some(format) = args.output {
         screen::print(&format.render(&to_json(&list(&api, &name).await?))?)?;
         check_outputs(&name, &job)?;
@@ -102,6 +117,9 @@ pub async fn run(args: OutputsArgs) -> anyhow::Result<Exit> {
             message.push_str("; --earlier takes those of earlier jobs with its name");
         }
         return Err(Failure::negative(message).into());
+    } else if args.follow {
+        Box::pin(mirrors.finish(&outputs, &args.folder(&name))).await?;
+        outputs.mention_earlier_pods(&name);
     } else {
         Box::pin(take_newest(&args, &name, &outputs)).await?;
     }
@@ -113,6 +131,10 @@ pub async fn run(args: OutputsArgs) -> anyhow::Result<Exit> {
 }
 
 impl OutputsArgs {
+    fn folder(&self, name: &JobName) -> PathBuf {
+        self.to.clone().unwrap_or_else(|| format!("{}-outputs", name.name).into())
+    }
+
     fn fetches_or_lists(&self) -> bool {
         self.to.is_some() || !self.remove
     }
@@ -121,8 +143,7 @@ impl OutputsArgs {
 /// Fetches or removes the outputs of each slot's last pod.
 async fn take_newest(args: &OutputsArgs, name: &JobName, outputs: &Outputs) -> anyhow::Result<()> {
     if args.fetches_or_lists() {
-        let folder = args.to.clone().unwrap_or_else(|| format!("{}-outputs", name.name).into());
-        outputs.fetch(&folder).await?;
+        outputs.fetch(&args.folder(name)).await?;
     }
     if !args.remove {
         outputs.mention_earlier_pods(name);
@@ -169,14 +190,30 @@ pub async fn list(api: &Api, name: &JobName) -> Result<OutputList, Failure> {
     Ok(call.query(name.kind.query()).ask().await?.into_typed())
 }
 
+fn stores_outputs(job: &Value) -> bool {
+    !matches!(
+        job["metadata"]["annotations"][JobFiles::OUTPUTS_ANNOTATION].as_str(),
+        None | Some("" | "false")
+    )
+}
+
+fn has_one_pod(name: &JobName, job: &Value) -> bool {
+    let pods = job["spec"]["completions"].as_u64().unwrap_or(1);
+    ["Job", "Pod"].contains(&name.kind.kind) && pods == 1
+}
+
+/// A member chose the slot, so it must not select a path.
+fn is_folder_name(slot: &str) -> bool {
+    !slot.is_empty() && slot.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
+}
+
 /// Explains why a job has no outputs.
 fn why_none(job: &Value) -> &'static str {
-    let annotation = job["metadata"]["annotations"][JobFiles::OUTPUTS_ANNOTATION].as_str();
-    if matches!(annotation, None | Some("" | "false")) {
+    if !stores_outputs(job) {
         return "it stores none; submit it with the annotation muster.sh/outputs: \"true\"";
     }
     if outcome(job).is_none() {
-        return "they are stored when a pod ends; try again after `muster wait`";
+        return "they are stored when a pod ends; add --follow, or try again after `muster wait`";
     }
     "its pods wrote nothing to $MUSTER_OUTPUT, their agents do not store outputs, or these were removed or have expired"
 }
@@ -190,14 +227,22 @@ impl Outputs {
             items.retain(|item| item.job_uid == uid || item.tree.name.contains(uid));
         }
         items.sort_by_cached_key(|item| (index_of(item), item.slot.clone()));
-        let is_single = ["Job", "Pod"].contains(&name.kind.kind)
-            && job["spec"]["completions"].as_u64().unwrap_or(1) == 1
+        let stops_own_pods =
+            !["Job", "Pod"].contains(&name.kind.kind) && outcome(job) == Some(Outcome::Complete);
+        let is_single = has_one_pod(name, job)
             && items.iter().all(|item| index_of(item).is_none())
             && items.iter().filter(|item| item.exit_code == Some(0)).count() <= 1;
         if is_single {
             earlier.splice(..0, split_off_replaced(&mut items));
         }
-        Ok(Outputs { client: files::client(api), items, earlier, indexes: Indexes::of(job), is_single })
+        Ok(Outputs {
+            client: files::client(api),
+            items,
+            earlier,
+            indexes: Indexes::of(job),
+            is_single,
+            stops_own_pods,
+        })
     }
 
     /// Returns the newest outputs and the earlier ones.
@@ -209,7 +254,9 @@ impl Outputs {
     pub async fn fetch(&self, folder: &Path) -> Result<(), Failure> {
         let targets = targets(&self.items, &self.indexes, self.is_single)?;
         self.download_all(&targets, folder).await?;
-        if let Some(warning) = unsuccessful_warning(self.items.iter()) {
+        if !self.stops_own_pods
+            && let Some(warning) = unsuccessful_warning(self.items.iter())
+        {
             warn(&warning);
         }
         Ok(())
@@ -285,7 +332,7 @@ impl Outputs {
     fn table(items: &[&PodOutput], indexes: &Indexes) -> String {
         let row = |item: &PodOutput| {
             vec![
-                index_of(item).map_or_else(|| harmless(&item.slot), |index| indexes.label(index)),
+                index_of(item).map_or_else(|| harmless(&item.slot), |index| harmless(&indexes.label(index))),
                 harmless(&item.pod),
                 harmless(&item.cluster),
                 item.exit_code.map_or_else(|| "-".to_owned(), |code| code.to_string()),
@@ -357,8 +404,7 @@ fn targets<'a>(
     }
     let mut targets = Vec::new();
     for item in items {
-        // A member chose the slot, so it must not select a path.
-        if item.slot.is_empty() || !item.slot.chars().all(|c| c.is_ascii_alphanumeric() || c == '-') {
+        if !is_folder_name(&item.slot) {
             return Err(Failure::input(format!(
                 "the slot {:?} is no name for a folder, so nothing was fetched; check the agent of cluster {}",
                 item.slot,

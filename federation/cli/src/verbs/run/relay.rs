@@ -12,15 +12,15 @@ use serde_json::Value;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-use super::indexes::Indexes;
 use crate::client::Api;
 use crate::exit::Failure;
 use crate::verbs::logs::{JobPod, LogPart, Prefixed, read_pods};
-use crate::verbs::screen::{print_bytes, warn};
+use crate::verbs::screen::{harmless, print_bytes, warn};
 use crate::verbs::setbacks::Told;
 use crate::verbs::stream;
 use crate::verbs::tracked_job::{OUTAGE_MAX, Outcome, POLL, TrackedJob, is_transient};
 use crate::verbs::wait::progress::wait_reason;
+use muster_controller::manifests::indexes::Indexes;
 
 /// Logs that are read at once. Several commands of a user fit into that user's share of a member.
 const STREAMS_MAX: usize = 32;
@@ -54,7 +54,7 @@ pub async fn print_logs(job: &mut TrackedJob) -> Result<Outcome, Failure> {
             let log = PodLog {
                 api: job.api.clone(),
                 part: part.clone(),
-                prefix: pod.rank.map(|index| format!("[{}] ", indexes.label(index))),
+                prefix: pod.rank.map(|index| format!("[{}] ", harmless(&indexes.label(index)))),
                 pod,
                 printed: 0,
                 last_output: Instant::now(),
@@ -135,6 +135,14 @@ impl Wait {
         let Some(explanation) = job.explanation().await else { return };
         if matches!(explanation.phase, JobPhase::Complete | JobPhase::Failed) {
             return;
+        }
+        // A member reports a pod's failure before its job's, and until then nothing says whether a retry follows.
+        let is_placed = matches!(explanation.phase, JobPhase::Granted | JobPhase::Running);
+        if let [problem] = &explanation.pods[..]
+            && is_placed
+            && problem.layer == muster_model::Layer::Program.word()
+        {
+            return self.say("a pod has failed, and its member starts the next or ends the job");
         }
         self.say(&wait_reason(&explanation));
         // The times change at each look, so only the first estimate of each kind is printed.

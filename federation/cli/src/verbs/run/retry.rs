@@ -58,11 +58,11 @@ pub async fn run(args: RetryArgs) -> anyhow::Result<Exit> {
     }
     workdir::check_hub(&api, &manifest).await?;
     super::prepare_folder(args.output.as_deref())?;
-    let job = super::create(api, &manifest, false).await?;
+    let job = super::Submission { manifest, secret: None, has_own_image: false }.create(api).await?;
     if args.detach {
         return super::detach(&job);
     }
-    Box::pin(super::attend(job, args.output.as_deref())).await
+    Box::pin(super::attend(job, &super::Delivery { folder: args.output, sort: None })).await
 }
 
 fn manifest(job: &Value, name: &str) -> Result<Value, Failure> {

@@ -1,0 +1,116 @@
+//! The settings of a member's entry that reach its pods: `env` and `teamCache`.
+
+use std::path::PathBuf;
+
+use muster_controller::quantity;
+use muster_member_agent::backend::kubernetes::SITE_FOLDER;
+use muster_member_agent::{PodExtras, TeamCache};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::MemberEntry;
+
+/// The limit of a ConfigMap.
+const FILES_BYTES_MAX: usize = 1_000_000;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct TeamCacheEntry {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    size: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    storage_class: Option<String>,
+}
+
+/// A variable that names a file.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum SiteFile {
+    /// A path on the agent's machine.
+    File(PathBuf),
+    Content(String),
+}
+
+impl MemberEntry {
+    /// Checks the settings, without reading files: the agent may run on another machine.
+    pub(super) fn check_site(&self) -> Result<(), String> {
+        self.team_cache()?;
+        self.env.iter().try_for_each(|(name, value)| self.site_file(name, value).map(drop))
+    }
+
+    /// Returns the settings, with the contents of their files.
+    pub(super) fn site(&self) -> Result<PodExtras, String> {
+        let mut site = PodExtras { team_cache: self.team_cache()?, ..PodExtras::default() };
+        for (name, value) in &self.env {
+            let text = match self.site_file(name, value)? {
+                None => value.as_str().map_or_else(|| value.to_string(), str::to_owned),
+                Some(file) => self.place_file(name, file, &mut site)?,
+            };
+            site.env.insert(name.clone(), text);
+        }
+        if site.site_files.values().map(bytes::Bytes::len).sum::<usize>() > FILES_BYTES_MAX {
+            return Err("env: its files exceed 1 MB; put the largest into the images".to_owned());
+        }
+        Ok(site)
+    }
+
+    /// Returns the path at which pods find a file.
+    fn place_file(&self, name: &str, file: SiteFile, site: &mut PodExtras) -> Result<String, String> {
+        let content = match &file {
+            SiteFile::File(path) => {
+                std::fs::read(path).map_err(|error| format!("env.{name}: {}: {error}", path.display()))?
+            }
+            SiteFile::Content(text) => text.clone().into(),
+        };
+        if let SiteFile::File(path) = file
+            && !self.is_cluster()
+        {
+            return Ok(path.display().to_string());
+        }
+        site.site_files.insert(name.to_owned(), content.into());
+        Ok(format!("{SITE_FOLDER}/{name}"))
+    }
+
+    /// Returns `None` for a plain value.
+    fn site_file(&self, name: &str, value: &Value) -> Result<Option<SiteFile>, String> {
+        let is_name = name.starts_with(|c: char| !c.is_ascii_digit())
+            && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+        if !is_name || name.starts_with("MUSTER_") {
+            return Err(format!(
+                "env: {name:?} must have only letters, digits and _, and not begin with MUSTER_"
+            ));
+        }
+        // YAML would turn 12.10 into 12.1, and `no` into false.
+        if value.is_string() || value.is_i64() {
+            return Ok(None);
+        }
+        match SiteFile::deserialize(value) {
+            Ok(SiteFile::File(path)) if path.is_relative() => {
+                Err(format!("env.{name}.file: must be an absolute path"))
+            }
+            Ok(SiteFile::Content(_)) if !self.is_cluster() => {
+                Err(format!("env.{name}: only a kubernetes member takes content; name a file"))
+            }
+            Ok(file) => Ok(Some(file)),
+            Err(_) => Err(format!(
+                "env.{name}: must be a text in quotes, a whole number, {{file: PATH}} or {{content: TEXT}}"
+            )),
+        }
+    }
+
+    fn team_cache(&self) -> Result<TeamCache, String> {
+        let mut cache = TeamCache::default();
+        let Some(entry) = &self.team_cache else { return Ok(cache) };
+        if entry.storage_class.is_some() != self.is_cluster() {
+            return Err("teamCache.storageClass: a kubernetes member needs one that allows ReadWriteMany, and others take none".to_owned());
+        }
+        cache.storage_class.clone_from(&entry.storage_class);
+        if let Some(size) = &entry.size {
+            let bytes = quantity::units(size).ok().filter(|bytes| *bytes >= 1 << 20);
+            cache.bytes = bytes.ok_or_else(|| {
+                format!("teamCache.size: {size:?} must be a quantity of at least 1Mi, such as 200Gi")
+            })?;
+        }
+        Ok(cache)
+    }
+}
