@@ -1,7 +1,7 @@
 //! The stages of `cargo xtask test`. A new stage is one line.
 //!
 //! ```text
-//!  build --+-- unit --- e2e --+-- cluster --- kube-1* --- bench    tests with deadlines
+//!  build --+-- unit --- e2e --+-- cluster --- kube-1* --- bench --- workbench*    tests with deadlines
 //!  tools --+-- kubernetes ----+-- kube-2* --- manual* --- training*
 //!          +-- add-ons* ------+
 //!          +-- check, mutants*, sim, ...                           use the time that these leave
@@ -34,11 +34,12 @@ pub const BUILD: &str = "build";
 /// The stages of `--quick`.
 pub const QUICK: [&str; 3] = ["tidy", BUILD, "unit"];
 /// The stages that only `--full` runs. Suites with large outside programs belong here.
-pub const FULL_ONLY: [&str; 6] = ["add-ons", "kube-1", "kube-2", "manual", "training", "mutants"];
+pub const FULL_ONLY: [&str; 7] =
+    ["add-ons", "kube-1", "kube-2", "manual", "training", "workbench", "mutants"];
 
 /// Each stage with those that it follows, its niceness, its budget and its command.
 #[rustfmt::skip]
-pub static STAGES: [Stage; 23] = [
+pub static STAGES: [Stage; 24] = [
     stage("tidy",       &[],                      0,  2, "xtask tidy"),
     stage(BUILD,        &[],                      0, 18, "xtask build"),
     stage("tools",      &[],                      5, 20, TOOLS),
@@ -51,7 +52,8 @@ pub static STAGES: [Stage; 23] = [
     stage("kube-2",     &["e2e", "add-ons"],      0, 16, "kube -- nextest --profile kube-2"),
     stage("manual",     &["kube-2"],              0,  4, "kube -- nextest --profile manual"),
     stage("training",   &["manual"],              0, 25, "kube --no-add-ons --clusters 1 -- nextest --profile training"),
-    stage("bench",      &["e2e", "kube-1"],       0,  2, "bench all --smoke"),
+    stage("workbench",  &["bench", "add-ons"],    0, 15, "kube --no-add-ons --clusters 1 -- nextest --profile workbench"),
+    stage("bench",       &["e2e", "kube-1"],       0,  2, "bench all --smoke"),
     stage("scripts",    &[BUILD],                15,  5, "xtask scripts"),
     stage("console",    &[],                      5,  5, "federation/console/run check"),
     stage("plant",      &[BUILD],                15,  5, "xtask tidy --plant"),
@@ -70,7 +72,7 @@ const TOOLS: &str = "e2e/kube/build --cache kubectl-1.34 kubectl-1.32 helm moto 
 const KUBERNETES: &str = "e2e/kube/build --cache kube-apiserver kube-controller-manager kube-scheduler kubelet etcd coredns dra-driver";
 /// Installs the controllers that tests compare with, Ray and PyTorch.
 const ADD_ONS: &str =
-    "e2e/kube/build --cache jobset trainer training-operator lws kuberay kueue ray training";
+    "e2e/kube/build --cache jobset trainer training-operator lws kuberay kueue ray training workbench";
 
 const fn stage(
     name: &'static str,

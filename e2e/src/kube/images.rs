@@ -20,9 +20,10 @@ pub const USER: &str = "docker.io/local/user:1";
 /// The image with `muster`, for the sidecars of fenced Pods.
 pub const MUSTER: &str = "docker.io/local/muster:1";
 /// Commands that are links to the program.
-const COMMANDS: [&str; 18] = [
+const COMMANDS: [&str; 33] = [
     "sh", "sleep", "echo", "cat", "ls", "kill", "date", "env", "touch", "wc", "head", "tail", "printf",
-    "true", "stty", "tar", "grep", "nc",
+    "true", "stty", "tar", "grep", "nc", "stat", "dd", "find", "readlink", "mkdir", "chmod", "mv", "rm",
+    "rmdir", "ln", "od", "tr", "uname", "cp", "id",
 ];
 /// Block size of a tar archive.
 const BLOCK: usize = 512;
@@ -43,15 +44,16 @@ pub fn write(folder: &Path) -> io::Result<[PathBuf; 4]> {
 }
 
 /// Gives a cluster's Node an image with a conda environment at its path on this machine, and returns the image's name.
-pub fn import_environment(cluster: &super::Handle, environment: &Path) -> io::Result<&'static str> {
-    const NAME: &str = "docker.io/local/environment:1";
+pub fn import_environment(cluster: &super::Handle, environment: &Path) -> io::Result<String> {
+    let tag = format!("local/{}:1", environment.file_name().unwrap_or_default().display());
+    let name = format!("docker.io/{tag}");
     let ctr = || {
         let mut command = Command::new("ctr");
         command.arg("-a").arg(cluster.file("containerd.sock")).args(["-n", "k8s.io", "images"]);
         command
     };
-    if run(ctr().arg("list"))?.contains(NAME) {
-        return Ok(NAME);
+    if run(ctr().arg("list"))?.contains(&name) {
+        return Ok(name);
     }
     let archive = tempfile::NamedTempFile::new()?;
     fs::write(archive.path(), layer()?)?;
@@ -61,18 +63,18 @@ pub fn import_environment(cluster: &super::Handle, environment: &Path) -> io::Re
         .args(["--exclude=include", "--exclude=*.a"])
         .arg(environment))?;
     // The environment has all libraries but the C library.
-    let named = run(Command::new("ldd")
-        .arg(environment.join("lib/libtorch_cpu.so"))
-        .arg(environment.join("bin/python")))?;
+    let named = run(Command::new("ldd").arg(environment.join("lib/libtorch_cpu.so")).args(
+        ["bin/python", "bin/uv", "bin/rsync"]
+            .map(|file| environment.join(file))
+            .iter()
+            .filter(|file| file.exists()),
+    ))?;
     let libraries: BTreeSet<&str> =
         named.split_whitespace().filter(|word| word.starts_with("/lib")).collect();
     run(Command::new("tar").arg("-rhf").arg(archive.path()).args(libraries))?;
-    fs::write(
-        archive.path(),
-        image("local/environment:1", &fs::read(archive.path())?, &json!({"Env": ["PATH=/bin"]})),
-    )?;
+    fs::write(archive.path(), image(&tag, &fs::read(archive.path())?, &json!({"Env": ["PATH=/bin"]})))?;
     run(ctr().arg("import").arg(archive.path()))?;
-    Ok(NAME)
+    Ok(name)
 }
 
 /// Builds a layer with the stripped executable under test and its shared libraries.
@@ -144,7 +146,7 @@ impl Archive {
         let mut header = [0_u8; BLOCK];
         let mut put = |at: usize, bytes: &[u8]| header[at..at + bytes.len()].copy_from_slice(bytes);
         put(0, name.as_bytes());
-        put(100, b"0000755\0");
+        put(100, if name == "tmp/" { b"0001777\0" } else { b"0000755\0" });
         put(108, b"0000000\0");
         put(116, b"0000000\0");
         put(124, format!("{:011o}\0", content.len()).as_bytes());

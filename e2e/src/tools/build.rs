@@ -76,7 +76,8 @@ mod tests {
 
     use super::*;
 
-    const ALL: [Tool; 31] = [
+    const ALL: [Tool; 32] = [
+        Tool::Workbench,
         Tool::Training,
         Tool::Sdks,
         Tool::Generator,

@@ -62,6 +62,8 @@ pub enum Tool {
     SeaweedFs,
     /// Python with a CPU build of PyTorch, Transformers and Lightning, in an environment like Ray's.
     Training,
+    /// Such an environment with uv, rsync, TensorBoard, MLflow and JupyterLab.
+    Workbench,
     /// The peer of the transfer benchmark.
     Rclone,
 }
@@ -100,6 +102,7 @@ impl Tool {
             Tool::Helm => "helm",
             Tool::SeaweedFs => "seaweedfs",
             Tool::Training => "training",
+            Tool::Workbench => "workbench",
             Tool::Rclone => "rclone",
         }
     }

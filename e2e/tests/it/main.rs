@@ -16,6 +16,7 @@ mod console_login;
 mod console_pages;
 mod console_routes;
 mod containers;
+mod daily;
 mod disk;
 mod exec;
 mod faults;

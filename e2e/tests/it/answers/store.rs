@@ -22,6 +22,7 @@ async fn answers_about_the_store_keep_their_fields() {
     import(&mut recorder, &endpoint).await;
     list_outputs(&mut recorder).await;
     use_model(&mut recorder).await;
+    read_running_pod(&mut recorder).await;
     recorder.finish("store");
 }
 
@@ -85,6 +86,23 @@ async fn list_outputs(recorder: &mut Recorder) {
     recorder.get("namespaces/default/jobs/train/checkpoints").await;
     recorder.get("namespaces/default/trees").await;
     recorder.verb("store").await;
+}
+
+async fn read_running_pod(recorder: &mut Recorder) {
+    let script = r#"echo '{"loss": 1}' > $MUSTER_OUTPUT/metrics.jsonl; exec sleep 600"#;
+    let container = json!({"name": "main", "image": "busybox", "command": ["/bin/sh", "-c", script]});
+    let job = json!({
+        "metadata": {"name": "live", "annotations": {"muster.sh/outputs": "true"}},
+        "spec": {"template": {"spec": {"restartPolicy": "Never", "containers": [container]}}},
+    });
+    recorder.federation.create("/apis/batch/v1/namespaces/default/jobs", &job).await;
+    let path = "namespaces/default/jobs/live/curves";
+    recorder.wait_for_route(path, |curves: &Value| curves["tags"][0] == "loss").await;
+    let curves = recorder.get(path).await;
+    recorder
+        .get(&format!("namespaces/default/pods/{}/outputs", curves["pods"][0]["pod"].as_str().unwrap()))
+        .await;
+    recorder.verb("curves job/live").await;
 }
 
 async fn use_model(recorder: &mut Recorder) {

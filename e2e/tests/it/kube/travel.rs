@@ -11,6 +11,7 @@
 mod large;
 mod training;
 mod unstored;
+mod workbench;
 mod world;
 
 use std::fs;

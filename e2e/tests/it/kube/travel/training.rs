@@ -70,7 +70,7 @@ async fn survives(job: &str, page: &str, weights: &str) {
 
     let [flags, launcher, program] = recipe(&world, page);
     let flags =
-        flags.replace("IMAGE", image).replace("--gpus 8", "--gpus 0 --cpus 0.1").replace("--spot", "");
+        flags.replace("IMAGE", &image).replace("--gpus 8", "--gpus 0 --cpus 0.1").replace("--spot", "");
     let flags = format!(
         "{flags} -e PATH={}/bin:/bin -e OMP_NUM_THREADS=1 -e USER=test -e HF_HUB_OFFLINE=1",
         environment.display()

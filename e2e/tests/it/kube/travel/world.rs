@@ -88,10 +88,16 @@ impl World {
     }
 
     pub async fn join_lab(&self) -> MemberAgent {
-        let entry = json!({
+        self.join_lab_with(json!({})).await
+    }
+
+    /// The same, with further fields of the member's entry.
+    pub async fn join_lab_with(&self, more: Value) -> MemberAgent {
+        let mut entry = json!({
             "name": LAB, "location": {"provider": "onprem", "region": LAB}, "priceClass": "onPrem",
             "nodes": [{"count": 1, "cpu": "4", "memory": "8Gi"}],
         });
+        entry.as_object_mut().expect("an entry").extend(more.as_object().cloned().unwrap_or_default());
         MemberAgent::join(&self.federation, self.lab.same(), &entry).await
     }
 

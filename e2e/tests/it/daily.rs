@@ -1,0 +1,89 @@
+//! The daily work of an ML engineer, as the shell sessions in `daily/`. Those that need large programs, and all on a
+//! real cluster, run in `kube/travel/workbench.rs`.
+
+use std::fs::{self, File};
+use std::os::unix::fs::symlink;
+use std::path::Path;
+use std::process::Stdio;
+use std::time::Duration;
+
+use muster_e2e::local::{Federation, Options, muster_exe};
+use muster_e2e::tools::{self, Tool};
+use nix::sys::signal::{Signal, killpg};
+use nix::unistd::Pid;
+use tokio::process::Command;
+
+const PATIENCE: Duration = Duration::from_mins(10);
+
+/// A user's machine.
+pub struct Desk<'a> {
+    pub federation: &'a Federation,
+    pub muster: &'a Path,
+    pub kubectl: &'a Path,
+    /// The variables that `daily/helpers.sh` describes.
+    pub variables: Vec<(&'a str, String)>,
+}
+
+impl Desk<'_> {
+    /// Runs a session in an empty home folder. The error is its output.
+    pub async fn run(&self, session: &str) -> Result<(), String> {
+        let checkout = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+        let folder = tempfile::tempdir().unwrap();
+        let home = folder.path();
+        fs::create_dir(home.join("bin")).unwrap();
+        symlink(self.muster, home.join("bin/muster")).unwrap();
+        symlink(self.kubectl, home.join("bin/kubectl")).unwrap();
+        fs::copy(self.federation.dir.join("kubeconfig"), home.join("kubeconfig")).unwrap();
+        let log = File::create(home.join("session.log")).unwrap();
+
+        let mut shell = Command::new("bash");
+        shell.arg(checkout.join(format!("e2e/tests/it/daily/{session}.sh"))).current_dir(home);
+        shell.env("BASH_ENV", checkout.join("e2e/tests/it/daily/helpers.sh")).env("CHECKOUT", &checkout);
+        shell.env("HUB_STATE", &self.federation.dir).envs(self.variables.clone());
+        shell.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log);
+        let mut shell = shell.process_group(0).spawn().unwrap();
+        let group = Pid::from_raw(shell.id().unwrap().cast_signed());
+        let ended = tokio::time::timeout(PATIENCE, shell.wait()).await;
+        let _none_is_left = killpg(group, Signal::SIGKILL);
+
+        let output = String::from_utf8_lossy(&fs::read(home.join("session.log")).unwrap()).into_owned();
+        eprintln!("== {session}\n{output}");
+        if matches!(ended, Ok(Ok(status)) if status.success()) { Ok(()) } else { Err(output) }
+    }
+}
+
+async fn run(session: &str, muster: &Path, bug: &str) -> Option<Result<(), String>> {
+    let [kubectl] = tools::or_skip([Tool::Kubectl134])?;
+    let federation =
+        Federation::start(&Options { args: vec!["--controllers=1".to_owned()], ..Options::steady() });
+    let variables = vec![("MUSTER_BUG", bug.to_owned())];
+    Some(Desk { federation: &federation, muster, kubectl: &kubectl, variables }.run(session).await)
+}
+
+async fn passes(session: &str) {
+    assert!(run(session, &muster_exe(), "").await.is_none_or(|result| result.is_ok()));
+}
+
+#[tokio::test]
+async fn tokens_reach_only_the_pod() {
+    passes("secrets").await;
+}
+
+#[tokio::test]
+async fn curves_and_outputs_are_seen_while_a_job_runs() {
+    passes("curves").await;
+}
+
+#[tokio::test]
+async fn openssh_reaches_a_pod_without_a_server() {
+    passes("ssh").await;
+}
+
+#[cfg(debug_assertions)]
+#[tokio::test]
+async fn a_mutant_that_hides_a_failed_copy_is_caught() {
+    let muster = Path::new(env!("CARGO_BIN_EXE_muster_with_bug"));
+    let Some(result) = run("ssh", muster, "sftp_writes_are_not_awaited").await else { return };
+    assert!(result.unwrap_err().contains("succeeded: sftp"));
+    println!("\nsftp_writes_are_not_awaited: caught by a test");
+}

@@ -1,0 +1,86 @@
+# shellcheck shell=bash
+# Bash reads this before each session, which then has a namespace of its own.
+#
+# CHECKOUT and HUB_STATE are folders. With real members, REGION names the one under test, IMAGE has the programs in
+# TOOLS, pods reach this machine at ADDRESS, and SITE has the certificates of their package mirror.
+set -eEuo pipefail
+shopt -s inherit_errexit
+unset BASH_ENV
+trap 'echo "${BASH_SOURCE[0]##*/}:$LINENO failed, called from line ${BASH_LINENO[*]}: $BASH_COMMAND" >&2' ERR
+describe() {
+    kubectl get pods,events
+    kubectl logs --selector job-name --all-containers --ignore-errors --tail 20 || true
+}
+trap '[ $? = 0 ] || describe; kubectl delete namespace "$TEAM" --wait=false' EXIT
+
+export XDG_CACHE_HOME=${XDG_CACHE_HOME:-$HOME/.cache}
+export HOME=$PWD KUBECONFIG=$PWD/kubeconfig PATH=$PWD/bin:$PATH DO_NOT_TRACK=true
+TEAM=team-$$
+kubectl create namespace "$TEAM"
+kubectl config set-context --current --namespace "$TEAM"
+cp -r "$CHECKOUT/examples" .
+
+# Flags that each new job gets.
+FLAGS=(--gpus 0 --cpus 0.1 --grace 3s)
+[ -z "${TOOLS-}" ] || FLAGS+=(--image "$IMAGE" -e "PATH=$TOOLS:/bin" -e USER=test -e OMP_NUM_THREADS=1 -e DO_NOT_TRACK=true)
+
+muster() {
+    case $1 in
+    run | notebook) command muster "$1" ${REGION:+--region "$REGION"} "${FLAGS[@]}" "${@:2}" ;;
+    *) command muster "$@" ;;
+    esac
+}
+
+# OpenSSH ignores HOME, so these programs are told their configuration.
+mkdir .ssh
+touch .ssh/config
+for program in ssh scp sftp; do
+    printf '#!/bin/sh\nexec %s -F %s "$@"\n' "$(command -v $program)" "$HOME/.ssh/config" >bin/$program
+    chmod +x bin/$program
+done
+
+# recipe PAGE WORDS: runs the manual's block that has these words.
+recipe() {
+    local block
+    block=$(awk -v RS='```(sh)?\n' -v words="$2" 'NR % 2 == 0 && index($0, words)' "$CHECKOUT/$1")
+    test -n "$block"
+    eval "${block//--gpus 1 --image IMAGE/}"
+}
+
+# prints PATTERN COMMAND...: the command succeeds, and its output has the pattern.
+prints() {
+    local said
+    said=$("${@:2}" 2>&1) && [[ $said =~ $1 ]] && return
+    echo "${*:2} failed or lacks $1: $said" >&2
+    return 1
+}
+
+# refuses PATTERN COMMAND...: the command fails, and its output has the pattern.
+refuses() {
+    local said
+    said=$("${@:2}" 2>&1) && echo "succeeded: ${*:2}" >&2 && return 1
+    prints "$1" echo "$said"
+}
+
+eventually() {
+    local end=$((SECONDS + 70))
+    while ((SECONDS < end)); do
+        "$@" 2>/dev/null && return
+        sleep 0.3
+    done
+    "$@"
+}
+
+# within JOB SCRIPT
+within() {
+    muster exec "job/$1" -- sh -c "$2"
+}
+
+# A program that lasts until the session creates its file.
+export IDLE='until test -e over; do sleep 0.2; done'
+
+# Lets the fine-tuning example run without a network, on a tiny model and the packages in TOOLS.
+shrink_fine_tuning() {
+    "$TOOLS/python" "$CHECKOUT/e2e/tests/it/daily/tiny_model.py" examples/fine-tune/tiny
+    FLAGS+=(-e MODEL=tiny -e HF_HUB_OFFLINE=1 -e UV_NO_SYNC=1 -e "UV_PROJECT_ENVIRONMENT=${TOOLS%/bin}")
+}
