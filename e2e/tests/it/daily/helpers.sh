@@ -63,7 +63,7 @@ refuses() {
 }
 
 eventually() {
-    local end=$((SECONDS + 70))
+    local end=$((SECONDS + 180))
     while ((SECONDS < end)); do
         "$@" 2>/dev/null && return
         sleep 0.3

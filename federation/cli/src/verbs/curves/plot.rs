@@ -15,7 +15,7 @@ struct Axis {
     cells: usize,
 }
 
-/// Returns the plot with its axes, or nothing without a finite value.
+/// Returns the plot with its axes, or nothing for a single step or without a finite value.
 pub fn plot(lines: &[Line<'_>], columns: usize) -> String {
     let lines = &lines[..lines.len().min(MARKS.len())];
     let points = || lines.iter().flat_map(Line::points);
@@ -25,6 +25,9 @@ pub fn plot(lines: &[Line<'_>], columns: usize) -> String {
     let Some(values) = Axis::over(points().filter_map(|(_, value)| value), ROWS) else {
         return String::new();
     };
+    if steps.low >= steps.high {
+        return String::new();
+    }
     let mut cells = vec![vec![' '; steps.cells]; ROWS];
     for step in lines.iter().flat_map(Line::interruptions) {
         cells.iter_mut().for_each(|row| row[steps.place(step as f64).round() as usize] = INTERRUPTION);

@@ -36,7 +36,9 @@ impl Mirrors {
                 match self.update(job, &pod, folder, until).await.map_err(anyhow::Error::downcast::<Failure>)
                 {
                     Ok(is_complete) => is_all &= is_complete,
-                    Err(Ok(failure)) => note_failure(failures.entry(pod.clone()).or_default(), &pod, &failure),
+                    Err(Ok(failure)) => {
+                        note_failure(failures.entry(pod.clone()).or_default(), &pod, &failure)
+                    }
                     Err(Err(local)) => return Err(local.context(format!("--to {}", folder.display()))),
                 }
             }
