@@ -16,6 +16,6 @@ bin/muster ssh job/dev -L 6007:localhost:6006 -- python -m http.server --bind 12
 eventually prints edited curl -fsS http://127.0.0.1:6007/train.py
 muster cancel dev
 
-muster notebook --name lab --env JUPYTER_DATA_DIR=data --env JUPYTER_CONFIG_DIR=settings --env IPYTHONDIR=shell >link &
-eventually grep -q token link
-prints "42 in $TEAM/lab" "$CHECKOUT/federation/console/run" cell "$(cat link)" 'import os; print(6 * 7, "in", os.environ["MUSTER_JOB"])'
+muster notebook --name lab --env JUPYTER_DATA_DIR=data --env JUPYTER_CONFIG_DIR=settings --env IPYTHONDIR=shell >address &
+eventually grep -q token address
+prints "42 in $TEAM/lab" "$CHECKOUT/federation/console/run" cell "$(cat address)" 'import os; print(6 * 7, "in", os.environ["MUSTER_JOB"])'

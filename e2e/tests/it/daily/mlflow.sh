@@ -40,6 +40,12 @@ muster curves job/tune --tag train/loss | tee screen
 grep -Eq 'interrupted at [0-9]+, [0-9]+, [0-9]+' screen
 muster cancel tune
 
+# A parameter that differs between pods needs the recipe's flag.
+program='import time, mlflow; mlflow.log_param("began", time.time()); exit(3)'
+refuses 'Changing param values' muster run --retries 1 -- python -c "$program"
+refuses 'failed: exit code 3' muster run --retries 1 --env MLFLOW_RUN_ID= -- python -c "$program"
+prints '^4$' runs length
+
 # crown PRICE: logs a model, and gives it the alias.
 crown() {
     MLFLOW_TRACKING_URI=$server "$TOOLS/python" - "$1" <<'END'
