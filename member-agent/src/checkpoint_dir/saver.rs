@@ -23,7 +23,7 @@ const STATUS_LAG: Duration = Duration::from_secs(2);
 /// The least pause between two looks, and its share per file.
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_PER_ENTRY: Duration = Duration::from_micros(500);
-/// A look takes about 13 µs per file, half of it in the kernel. These longer pauses keep a quiet folder below 1 % of a core.
+/// A look takes about 13 µs per file, half of it in the kernel. A quiet folder therefore gets longer pauses.
 const QUIET_FACTOR: u32 = 5;
 const QUIET_PAUSE_MAX: Duration = Duration::from_secs(30);
 /// The longest pause after a failed upload.

@@ -55,7 +55,7 @@ function columns(list) {
     { title: 'Name', sort: 'name', cell: name },
     { title: 'State', sort: 'state', cell: stateOf, style: 'state-column' },
     { title: 'Team', sort: 'namespace', cell: (row) => narrowing('namespace', row.namespace), style: 'w2 minor' },
-    { title: 'User', sort: 'user', cell: (row) => narrowing('user', row.user), style: 'w4 spare' },
+    { title: 'User', sort: 'user', cell: (row) => narrowing('user', row.user), style: 'w4 user-column' },
     { title: 'Kind', sort: 'kind', cell: (row) => row.kind, style: 'w1 spare' },
     { title: 'Queue', sort: 'queue', cell: (row) => narrowing('queue', row.queue), style: 'w2 extra' },
     { title: 'Cluster', sort: 'cluster', cell: place, style: 'w3 minor' },

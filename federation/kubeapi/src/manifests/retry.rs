@@ -11,6 +11,8 @@ use crate::kinds::parse_time;
 pub const INDEXES_ANNOTATION: &str = "muster.sh/indexes";
 /// The name of the failed Job, whose versions of datasets a retry reads.
 pub const ORIGIN_ANNOTATION: &str = "muster.sh/retry-of";
+/// The name of a Job's own Secret. A retry copies it, and `muster retry` makes the new Job another owner.
+pub const OWN_SECRET: &str = "muster.sh/own-secret";
 /// Kubernetes' limit for a Job with `backoffLimitPerIndex`.
 const PODS_MAX: u32 = 100_000;
 /// Linux limits one argument to 128 KiB.

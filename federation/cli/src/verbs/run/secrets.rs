@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use http::{Method, StatusCode};
+use muster_controller::manifests::retry::OWN_SECRET;
 use serde_json::{Value, json};
 
 use super::env_file::{self, Values};
@@ -15,8 +16,6 @@ use crate::verbs::screen::warn;
 use crate::verbs::tracked_job::TrackedJob;
 use crate::verbs::url::escape;
 
-/// The Job's annotation with the name of its own Secret. A retry copies it, and becomes another owner.
-const OWN_SECRET: &str = "muster.sh/own-secret";
 /// The limit of a Secret.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 

@@ -110,19 +110,27 @@ pub fn route(method: &Method, parts: &[&str]) -> Option<(FilesVerb, Method)> {
 impl ResultsVerb {
     /// The endpoint at a path below `/muster/v1`, and its method.
     pub fn route(parts: &[&str]) -> Option<(ResultsVerb, Method)> {
-        let ["namespaces", namespace, kind, name, rest @ ..] = parts else { return None };
-        let subject = match (*kind, rest) {
-            ("jobs", ["outputs"]) => Subject::Outputs,
-            ("jobs", ["checkpoints"]) => Subject::Checkpoints,
-            ("jobs", ["curves"]) => Subject::Curves,
-            ("pods", ["outputs"]) => Subject::LiveOutputs,
-            ("pods", ["outputs", "file"]) => Subject::LiveFile,
-            _ => return None,
+        let verb = |namespace: &str, name: &str, subject| ResultsVerb {
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+            subject,
         };
-        Some((
-            ResultsVerb { namespace: (*namespace).to_owned(), name: (*name).to_owned(), subject },
-            Method::GET,
-        ))
+        Some(match parts {
+            ["namespaces", team, "jobs", name, "outputs"] => {
+                (verb(team, name, Subject::Outputs), Method::GET)
+            }
+            ["namespaces", team, "jobs", name, "checkpoints"] => {
+                (verb(team, name, Subject::Checkpoints), Method::GET)
+            }
+            ["namespaces", team, "jobs", name, "curves"] => (verb(team, name, Subject::Curves), Method::GET),
+            ["namespaces", team, "pods", name, "outputs"] => {
+                (verb(team, name, Subject::LiveOutputs), Method::GET)
+            }
+            ["namespaces", team, "pods", name, "outputs", "file"] => {
+                (verb(team, name, Subject::LiveFile), Method::GET)
+            }
+            _ => return None,
+        })
     }
 
     pub async fn answer(&self, call: &Call) -> Answered {

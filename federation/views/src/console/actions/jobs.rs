@@ -119,6 +119,9 @@ impl Subject<'_> {
         if retry::remove_past_deadline(&mut manifest, self.asker.now) {
             effects.push("The deadline has passed, so the new Job has none.".to_owned());
         }
+        if manifest["metadata"]["annotations"][retry::OWN_SECRET].is_string() {
+            effects.push("It uses the old Job's Secret, so keep that Job until it has ended.".to_owned());
+        }
         let collection = names::collection_path(&kind.resource, &key.namespace);
         let request = requests::post(format!("{collection}?fieldManager={}", requests::MANAGER), manifest);
         Some(offer("retry", "Retry", request, effects))
