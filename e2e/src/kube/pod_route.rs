@@ -1,37 +1,43 @@
-//! Lets the Pods of a cluster reach the test's own network, where a bucket may run.
+//! Decides whether the Pods of a cluster reach the test's own network, where a bucket may run.
 
 use std::process::Command;
 
 use super::Handle;
 
-/// The route. Dropping it removes it.
-pub struct PodRoute(Handle);
+/// A rule of the cluster's packet filter. Dropping it removes it.
+pub struct PodRoute {
+    cluster: Handle,
+    rule: &'static str,
+}
 
 impl Handle {
     /// Gives connections from Pods to the test the address of their Node, as a cloud's NAT does.
     pub fn route_pods_outside(&self) -> PodRoute {
-        assert!(change_rule(self, "--append"), "iptables refuses the rule");
-        PodRoute(self.clone())
+        PodRoute::insert(self, "POSTROUTING --table nat --jump MASQUERADE")
+    }
+
+    /// Drops those connections, whichever routes the fleet has.
+    pub fn keep_pods_inside(&self) -> PodRoute {
+        PodRoute::insert(self, "FORWARD --protocol tcp --syn --jump DROP")
+    }
+}
+
+impl PodRoute {
+    fn insert(cluster: &Handle, rule: &'static str) -> PodRoute {
+        let route = PodRoute { cluster: cluster.clone(), rule };
+        assert!(route.change("--insert"), "iptables refuses the rule");
+        route
+    }
+
+    fn change(&self, verb: &str) -> bool {
+        let mut command = Command::new("iptables");
+        command.arg(verb).args(self.rule.split(' ')).args(["--destination", &self.cluster.our_address()]);
+        self.cluster.network().inside(|| command.status()).is_ok_and(|status| status.success())
     }
 }
 
 impl Drop for PodRoute {
     fn drop(&mut self) {
-        change_rule(&self.0, "--delete");
+        self.change("--delete");
     }
-}
-
-fn change_rule(cluster: &Handle, verb: &str) -> bool {
-    let mut command = Command::new("iptables");
-    command.args([
-        "--table",
-        "nat",
-        verb,
-        "POSTROUTING",
-        "--destination",
-        &cluster.our_address(),
-        "--jump",
-        "MASQUERADE",
-    ]);
-    cluster.network().inside(|| command.status()).is_ok_and(|status| status.success())
 }

@@ -133,8 +133,12 @@ async fn a_node_is_drained_through_the_hub(world: &World) {
     let pods = world.pods("led-out").await;
     assert!(pods.len() == 1 && pods[0].0 != here.name, "one Pod, elsewhere: {pods:?}");
     kubectl.ok(&format!("uncordon {node}")).await;
-    let at_cluster = world.on(here, &["get", "node", &node, "-o", "jsonpath={.spec}"]).await;
-    assert!(!at_cluster.contains("unschedulable"), "{at_cluster}");
+    let spec = async || world.on(here, &["get", "node", &node, "-o", "jsonpath={.spec}"]).await;
+    assert!(!spec().await.contains(r#""unschedulable":"#));
+    until_within(PATIENCE, "the cluster to remove its taint", || async {
+        (!spec().await.contains("unschedulable")).then_some(())
+    })
+    .await;
     drop(cordoned);
     whole_again(world, here).await;
 }

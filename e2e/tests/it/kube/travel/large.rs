@@ -33,7 +33,7 @@ async fn travel(job: &str, folder: &str, has_route: bool) {
     let _alone = TURN.lock().await;
     let world = World::start(clusters[0].clone(), kubectl, json!({}));
     let mut agent = world.join_cluster_with(json!({"cacheSize": "8Mi"})).await;
-    let _route = has_route.then(|| clusters[0].route_pods_outside());
+    let _route = if has_route { clusters[0].route_pods_outside() } else { clusters[0].keep_pods_inside() };
     let corpus: Vec<u8> = (0..BYTES as u32 / 4).flat_map(u32::to_le_bytes).collect();
     world.write("corpus/part", &corpus);
     world.write("project/code", b"");
