@@ -39,7 +39,9 @@ impl Mirrors {
                     Err(Ok(failure)) => {
                         note_failure(failures.entry(pod.clone()).or_default(), &pod, &failure)
                     }
-                    Err(Err(local)) => return Err(local.context(format!("--to {}", folder.display()))),
+                    Err(Err(local)) => {
+                        return Err(Failure::state(format!("--to {}: {local:#}", folder.display())).into());
+                    }
                 }
             }
             if is_all {
