@@ -352,7 +352,12 @@ fn survives_restart(record: &FaultRecord, now: &Moment) -> bool {
         | FaultKind::ZoneLoss
         | FaultKind::StoreOutage => !record.deadline.is_over(now),
         // A new process would choose other victims.
-        FaultKind::NodeDrain | FaultKind::NodeKill | FaultKind::PodKill | FaultKind::GpuFailure => false,
+        FaultKind::NodeDrain
+        | FaultKind::NodeKill
+        | FaultKind::PodKill
+        | FaultKind::GpuFailure
+        | FaultKind::BadNode
+        | FaultKind::Hang => false,
         // These ended with the process, or in `hold`.
         FaultKind::Drain | FaultKind::Kill | FaultKind::Pause | FaultKind::Outage => false,
     }

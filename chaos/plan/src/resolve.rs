@@ -168,7 +168,7 @@ fn in_zone(name: &MemberName, member: &FleetMember, zone: &Arc<str>, kind: Fault
 
 /// Whether a fault that names no Node hits one of them, and not the whole member.
 pub fn picks_one_node(kind: FaultKind) -> bool {
-    matches!(kind, FaultKind::NodeDrain | FaultKind::NodeKill)
+    matches!(kind, FaultKind::NodeDrain | FaultKind::NodeKill | FaultKind::BadNode)
 }
 
 fn place(name: &MemberName, member: &FleetMember, nodes: Vec<Arc<str>>) -> Place {

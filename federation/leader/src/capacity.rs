@@ -61,6 +61,9 @@ impl CapacityTracker {
         if level < level::CAPABILITIES {
             change.capabilities = muster_model::Added::default();
         }
+        if level < level::NODE_HEALTH {
+            change.hardware = muster_model::Added::default();
+        }
         if level < level::SPOT {
             change.notices = Notices::default();
         }
@@ -128,6 +131,7 @@ fn is_committed_but_for_nodes(wanted: &CapacityChange, committed: &ClusterStatus
         && committed.file_support == wanted.file_support
         && committed.capabilities == wanted.capabilities
         && committed.notices == wanted.notices
+        && committed.hardware == wanted.hardware
 }
 
 /// Whether the member lost a committed capability, Nodes aside. Losses are urgent because placement may still rely on
@@ -136,6 +140,7 @@ fn is_loss(wanted: &CapacityChange, committed: &ClusterStatus) -> bool {
     committed.incarnation.as_ref() != Some(&wanted.incarnation)
         || wanted.agent_level < committed.agent_level.0
         || (committed.can_fence && !wanted.can_fence)
+        || wanted.hardware.signals.len() > committed.hardware.signals.len()
         || (committed.file_support.refusal.is_empty() && !wanted.file_support.refusal.is_empty())
         || wanted.notices.newly_final(&committed.notices).next().is_some()
 }

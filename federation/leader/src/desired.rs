@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use muster_model::{
-    Attempt, AttemptState, DesiredAttempt, DurationMs, Epoch, Job, JobSpec, Key, Object, PodClaim, PodCounts,
-    StopCause, StopReason, TimeMs, kinds,
+    Attempt, AttemptState, CHECK_NAMESPACE, DesiredAttempt, DurationMs, Epoch, FaultCounts, Job, JobSpec,
+    Key, Object, PodClaim, PodCounts, StopCause, StopReason, TimeMs, kinds,
 };
 
 /// The attempts already sent to a session.
@@ -18,6 +18,7 @@ struct SentAttempt {
     spec: Arc<JobSpec>,
     body: Arc<str>,
     claims: Vec<PodClaim>,
+    quarantined: Vec<u32>,
     stop: Option<StopReason>,
     is_overdue: bool,
     is_stopped_by_queue: bool,
@@ -34,6 +35,7 @@ impl SentAttempts {
             spec: Arc::clone(&job.spec),
             body: Arc::clone(&object.document.body),
             claims: attempt.assignment.claims.clone(),
+            quarantined: attempt.quarantined.clone(),
             stop: stop_of(attempt),
             is_overdue: is_overdue && stop_of(attempt) == Some(StopReason::Evicted),
             is_stopped_by_queue: is_stopped_by_queue(object, job),
@@ -57,6 +59,10 @@ impl SentAttempts {
 /// after that it uses its own.
 fn desired(object: &Object, job: &Job, attempt: &Attempt, now: TimeMs) -> DesiredAttempt {
     let (key, mut spec) = (object.job_key(), Arc::clone(&job.spec));
+    // A gang of variable size is an ordinary gang to its member.
+    if let Some(size) = spec.size_in(&attempt.assignment) {
+        spec = Arc::new(spec.sized(size));
+    }
     for toleration in job.charge().into_iter().flat_map(|charge| &charge.tolerations) {
         Arc::make_mut(&mut spec).tolerations.push(toleration.clone());
     }
@@ -71,6 +77,7 @@ fn desired(object: &Object, job: &Job, attempt: &Attempt, now: TimeMs) -> Desire
         spec,
         body: body_of(object, &key).into(),
         claims: attempt.assignment.claims.clone(),
+        quarantined: attempt.quarantined.clone(),
         gpu_model: attempt.assignment.gpu_model.clone(),
         requests: attempt.assignment.requests.clone(),
         policy: attempt.assignment.policy,
@@ -82,6 +89,7 @@ fn desired(object: &Object, job: &Job, attempt: &Attempt, now: TimeMs) -> Desire
         completed_indexes: Arc::clone(&job.completed_indexes),
         index_failures: job.index_failures.clone(),
         children: job.children.clone(),
+        faults: faults_of(&key, job),
         active_deadline_left: job.spec.active_deadline.map(left),
         checkpoint: attempt.checkpoint.clone(),
         data: attempt.assignment.data.iter().map(|need| need.data.clone()).collect(),
@@ -98,6 +106,17 @@ fn body_of(object: &Object, job: &Key) -> String {
     }
     let metadata = object.document.metadata_text(&job.name, &uid);
     format!(r#""spec":{{"template":{{"metadata":{{{metadata}}},{body}}}}}"#)
+}
+
+/// A Pod never starts again, and a health check must fail on broken hardware, so neither has a free fault left.
+fn faults_of(key: &Key, job: &Job) -> FaultCounts {
+    if key.is(kinds::POD) || *key.namespace == *CHECK_NAMESPACE {
+        return FaultCounts {
+            hardware: FaultCounts::FREE_HARDWARE_FAULTS,
+            hangs: FaultCounts::FATAL_HANG - 1,
+        };
+    }
+    job.fault_counts()
 }
 
 fn stop_of(attempt: &Attempt) -> Option<StopReason> {

@@ -61,6 +61,9 @@ impl ReportTracker {
         if state.feature_level() < level::GPU_USE {
             self.waiting.reports.values_mut().for_each(|report| report.gpu_use = None);
         }
+        if state.feature_level() < level::NODE_HEALTH {
+            self.waiting.reports.values_mut().for_each(|report| report.faults = None);
+        }
         let batch = std::mem::take(&mut self.waiting);
         let reports = batch.reports.values().cloned().collect();
         self.under_way = Some(batch);

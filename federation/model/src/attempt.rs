@@ -27,7 +27,7 @@ pub struct Attempt {
     pub state: AttemptState,
     /// The reason why pods are not running, if the member reported one.
     pub waiting: Option<Box<Waiting>>,
-    /// Claims that no pod can use, because the member reported their Nodes as closed.
+    /// Claims that the member wants replaced: their Nodes are closed, or a pod has just failed there.
     pub closed: Vec<PodClaim>,
     /// Set while the hub does not know its state. Apply copies it from the member, so that watches of the job see it.
     pub silence: Option<Silence>,
@@ -37,6 +37,10 @@ pub struct Attempt {
     pub rented: Vec<RentedGpus>,
     /// Set for a job with a checkpoint folder, whose checkpoints the hub sees.
     pub progress: Option<SavedProgress>,
+    /// The number of its reported failures that the hub has recorded.
+    pub recorded_faults: u32,
+    /// Those of its Nodes that are quarantined. Apply copies them from the member, so that the agent is told.
+    pub quarantined: Vec<u32>,
 }
 
 impl Attempt {
@@ -55,6 +59,8 @@ impl Attempt {
             meter: None,
             rented: Vec::new(),
             progress: None,
+            recorded_faults: 0,
+            quarantined: Vec::new(),
         }
     }
 
@@ -130,6 +136,8 @@ impl Hash for Attempt {
             meter,
             rented,
             progress,
+            recorded_faults,
+            quarantined,
         } = self;
         (epoch, assignment, granted_at, incarnation, state).hash(hasher);
         if let Some(checkpoint) = checkpoint {
@@ -149,6 +157,9 @@ impl Hash for Attempt {
         }
         if let Some(progress) = progress {
             progress.hash(hasher);
+        }
+        if *recorded_faults > 0 || !quarantined.is_empty() {
+            (recorded_faults, quarantined).hash(hasher);
         }
     }
 }
@@ -248,11 +259,12 @@ pub struct AttemptReport {
     pub children: ChildProgress,
     /// The reason why pods are not running.
     pub waiting: Option<Box<Waiting>>,
-    /// Claims that waiting pods cannot use because their Nodes are closed. The hub replaces them while the other pods
-    /// run.
+    /// Claims of waiting pods whose Nodes are closed, or on which a pod has just failed. The hub replaces them if it can.
     pub closed: Vec<PodClaim>,
     /// The use of its GPUs. Only the report of its end has it.
     pub gpu_use: Option<Box<UseTotals>>,
+    /// The failures that its Nodes may have caused.
+    pub faults: Option<Arc<crate::AttemptFaults>>,
 }
 
 /// A grant as its member holds it: enough for a hub that does not know of it to take it over.

@@ -135,6 +135,10 @@ pub struct ClusterStatus {
     pub notices: Notices,
     /// The game day whose current run has hit the member; empty if there is none.
     pub game_day: crate::Added<Arc<str>>,
+    /// Its driver, and the signals of its last report.
+    pub hardware: crate::Added<Arc<crate::Hardware>>,
+    /// The records of its Nodes' faults.
+    pub health: crate::Added<crate::NodeHealth>,
 }
 
 /// A member's drain deadlines, sorted by owner. After the earliest one, disruption budgets no longer delay evictions.
@@ -286,6 +290,14 @@ impl ClusterStatus {
             }
         }
         names
+    }
+
+    /// Returns the names under which the Nodes have their records. The largest clusters report none, so positions stand in.
+    pub fn record_names(&self, member: &MemberName) -> Vec<Arc<str>> {
+        if self.node_labels.has_key(NAME) || self.node_labels.has_key(HOSTNAME) {
+            return self.node_names(member);
+        }
+        (0..self.nodes.free.len()).map(|position| format!("{member}-{position}").into()).collect()
     }
 
     /// Whether this agent has the same data folder as before the hub was lost, and so knows all the member's attempts.

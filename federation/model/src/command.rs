@@ -155,6 +155,8 @@ pub enum Command {
     Idle(Box<IdleCommand>),
     /// Advance the cursor of a Notifier.
     Notified(Box<crate::Notified>),
+    /// Quarantine or release a Node.
+    JudgeNode(Box<crate::JudgeNode>),
     /// Apply a user's command, unless its authorization is out of date.
     Authorized {
         /// The basis of the permission.
@@ -369,6 +371,8 @@ pub struct CapacityChange {
     pub trouble: Arc<str>,
     /// The Nodes that their cloud is taking back. Their shapes are closed.
     pub notices: Notices,
+    /// The driver, and the signals of broken hardware.
+    pub hardware: crate::Added<Arc<crate::Hardware>>,
 }
 
 impl CapacityChange {

@@ -53,6 +53,10 @@ pub enum FaultKind {
     ZoneLoss,
     /// The target cannot reach the file store.
     StoreOutage,
+    /// One Node stays open, and every pod that runs there is killed.
+    BadNode,
+    /// The processes of one pod stand still, in a job with a hang timeout.
+    Hang,
 }
 
 /// The target of a fault.
@@ -283,6 +287,8 @@ impl FaultKind {
                 | Self::GpuFailure
                 | Self::SpotNotice
                 | Self::ZoneLoss
+                | Self::BadNode
+                | Self::Hang
         )
     }
 
@@ -291,7 +297,10 @@ impl FaultKind {
         match self {
             Self::Drain | Self::NodeDrain => Some(StopCause::Drained),
             Self::SpotNotice => Some(StopCause::Noticed),
-            Self::NodeKill | Self::PodKill | Self::GpuFailure | Self::ZoneLoss => Some(StopCause::Lost),
+            Self::NodeKill | Self::PodKill | Self::GpuFailure | Self::ZoneLoss | Self::BadNode => {
+                Some(StopCause::Lost)
+            }
+            Self::Hang => Some(StopCause::Hung),
             Self::Partition
             | Self::Kill
             | Self::Pause

@@ -57,6 +57,8 @@ pub struct Job {
     pub missing_outputs: Vec<MissingOutputs>,
     /// The measured checkpoints and the lost work of a job with a checkpoint folder.
     pub checkpoints: Option<Arc<crate::CheckpointRecord>>,
+    /// Its crashes, hardware faults and hangs, once it has had one.
+    pub faults: Option<Arc<crate::JobFaults>>,
 }
 
 /// Skips empty newer fields, so that state digests of older versions stay valid.
@@ -82,6 +84,7 @@ impl Hash for Job {
             arrival,
             missing_outputs,
             checkpoints,
+            faults,
         } = self;
         (spec, phase, attempt, start_time, pods, completed_indexes, index_failures, children).hash(state);
         (attempts, queued_at, suspension_changed).hash(state);
@@ -103,6 +106,9 @@ impl Hash for Job {
         }
         if let Some(checkpoints) = checkpoints {
             checkpoints.hash(state);
+        }
+        if let Some(faults) = faults {
+            faults.hash(state);
         }
     }
 }
@@ -131,6 +137,7 @@ impl Job {
             arrival: Added::default(),
             missing_outputs: Vec::new(),
             checkpoints: None,
+            faults: None,
         };
         job.complete_if_empty(now);
         job
@@ -200,15 +207,34 @@ impl Job {
         }
     }
 
-    /// Returns how many pods of a set the job can still run at a time. Only a job in a queue needs fewer than its spec says.
+    /// Returns how many pods of a set the job needs at a time. That is fewer than its spec says for a gang of variable size,
+    /// and for a job in a queue that has little work left.
     pub fn needed_pods(&self, set: usize) -> u32 {
+        if let Some(size) = self.needed_size().filter(|_| set + 1 == self.spec.pod_sets.len()) {
+            return size;
+        }
         let count = self.spec.pod_sets.get(set).map_or(0, |set| set.count);
         let reclaimable = self.workload.as_ref().and_then(|workload| workload.reclaimable_pods.get(set));
         count.saturating_sub(reclaimable.copied().unwrap_or(0))
     }
 
+    /// Returns the size that a gang of variable size runs with, or else its smallest.
+    fn needed_size(&self) -> Option<u32> {
+        let sizes = self.spec.rules.sizes?;
+        let running = self.attempt.as_ref().and_then(|attempt| self.spec.size_in(&attempt.assignment));
+        Some(running.unwrap_or(sizes.min))
+    }
+
+    /// Returns the hardware faults and hangs so far.
+    pub fn fault_counts(&self) -> crate::FaultCounts {
+        self.faults.as_ref().map(|faults| faults.counts).unwrap_or_default()
+    }
+
     /// Returns the spec with only the needed pods, for which the next attempt asks.
     pub fn remaining_spec(&self) -> Arc<JobSpec> {
+        if let Some(size) = self.needed_size() {
+            return Arc::new(self.spec.sized(size));
+        }
         let mut spec = Arc::clone(&self.spec);
         if self.workload.as_ref().is_some_and(|workload| !workload.reclaimable_pods.is_empty()) {
             for (number, set) in Arc::make_mut(&mut spec).pod_sets.iter_mut().enumerate() {

@@ -44,6 +44,10 @@ pub struct JobRules {
     pub serving: Option<Arc<crate::Serving>>,
     /// The models that its pods read.
     pub models: Vec<crate::ModelUse>,
+    /// The time without progress after which an attempt is hung.
+    pub hang_timeout: Option<DurationMs>,
+    /// Set if the job is a gang that can start smaller.
+    pub sizes: Option<crate::GangSizes>,
 }
 
 /// Skips newer fields when unset, so that state digests of older versions stay valid.
@@ -65,6 +69,8 @@ impl Hash for JobRules {
             files,
             serving,
             models,
+            hang_timeout,
+            sizes,
         } = self;
         (backoff_limit_per_index, max_failed_indexes, on_failure, on_success).hash(state);
         (gang_restart, containers).hash(state);
@@ -87,6 +93,9 @@ impl Hash for JobRules {
             serving.hash(state);
         }
         models.iter().for_each(|model| model.hash(state));
+        if hang_timeout.is_some() || sizes.is_some() {
+            (hang_timeout, sizes).hash(state);
+        }
     }
 }
 

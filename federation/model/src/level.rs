@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// The highest level that this version supports. An entry that needs more stops the replica.
-pub const FEATURE_LEVEL: u32 = 42;
+pub const FEATURE_LEVEL: u32 = 46;
 
 /// Members whose clocks drift get a condition.
 pub const DRIFT_ALARMS: u32 = 1;
@@ -136,6 +136,14 @@ pub const DIRECT_DATA: u32 = 40;
 pub const CHECKPOINT_DIRS: u32 = 41;
 /// Queues protect their jobs from preemption for a minimum run time.
 pub const MIN_RUNTIME: u32 = 42;
+/// Members report their hardware and the failures of pods, and Nodes have records and quarantine.
+pub const NODE_HEALTH: u32 = 43;
+/// Jobs have a hang timeout.
+pub const HANGS: u32 = 44;
+/// A gang can start smaller.
+pub const GANG_SIZES: u32 = 45;
+/// Jobs name the CUDA that they need.
+pub const CUDA: u32 = 46;
 
 /// Returns the feature level needed to apply a command. Above 0, the proposer must have seen that level committed.
 pub fn level_of(command: &Command) -> u32 {
@@ -172,23 +180,9 @@ pub fn level_of(command: &Command) -> u32 {
         Command::Reprice(_) => LIVE_COSTS,
         Command::Tree(command) => level_of_tree(command),
         Command::Model(_) => MODELS,
-        Command::Adopt(adopt) if adopt.held.iter().any(|held| has_direct_data(&held.assignment)) => {
-            DIRECT_DATA
-        }
-        Command::Adopt(adopt) if adopt.capacity.capabilities.is_set() => CAPABILITIES,
-        Command::ChangeCapacity(change) if change.capabilities.is_set() => CAPABILITIES,
-        Command::Adopt(adopt) if !adopt.capacity.file_support.is_empty() => FILES,
-        Command::Adopt(adopt) if adopt.held.iter().any(|held| uses_store(&held.assignment)) => FILES,
-        Command::ChangeCapacity(change) if !change.file_support.is_empty() => FILES,
-        Command::ChangeCapacity(change) if change.agent_level > 0 => CHECKPOINT_FOLDERS,
-        Command::Adopt(adopt) if adopt.capacity.agent_level > 0 => CHECKPOINT_FOLDERS,
-        Command::ChangeCapacity(change) if !change.notices.0.is_empty() => SPOT,
-        Command::ChangeCapacity(change) if change.shapes.iter().any(|shape| shape.pods.0.is_some()) => {
-            POD_LIMITS
-        }
-        Command::ChangeCapacity(change) if !change.data_refusal.is_empty() => DATA_REFUSAL,
-        Command::ChangeCapacity(change) if !change.trouble.is_empty() => MEMBER_TROUBLE,
-        Command::ChangeCapacity(change) if change.node_labels.are_told() => NODE_LABELS,
+        Command::JudgeNode(_) => NODE_HEALTH,
+        Command::Adopt(adopt) => level_of_adoption(adopt),
+        Command::ChangeCapacity(change) => level_of_capacity(change),
         Command::Drain(drain) if drain.deadline.is_some() => DRAIN_DEADLINES,
         Command::FenceAttempts { reason: FenceReason::NotAccepted, .. } => ACCEPTED_ATTEMPTS,
         Command::StartFault(start) => level_of_fault(start.spec.kind, &start.spec.options),
@@ -204,7 +198,6 @@ pub fn level_of(command: &Command) -> u32 {
         | Command::Delete(_)
         | Command::FenceAttempts { .. }
         | Command::Join(_)
-        | Command::ChangeCapacity(_)
         | Command::SetReady { .. }
         | Command::Revoke { .. }
         | Command::DeclareLost { .. }
@@ -221,8 +214,7 @@ pub fn level_of(command: &Command) -> u32 {
         | Command::ApproveGameDay(_)
         | Command::SkipGameDay(_)
         | Command::ReportData(_)
-        | Command::SetClockDrift { .. }
-        | Command::Adopt(_) => 0,
+        | Command::SetClockDrift { .. } => 0,
     }
 }
 
@@ -230,6 +222,7 @@ pub fn level_of(command: &Command) -> u32 {
 pub fn agent_level_of(spec: &JobSpec) -> u32 {
     highest([
         (spec.rules.checkpoint_layout.is_some() || spec.rules.checkpoint_has_kind, CHECKPOINT_FOLDERS),
+        (spec.rules.hang_timeout.is_some(), HANGS),
         (spec.rules.serving.is_some(), DEPLOYMENTS),
         (spec.rules.files.as_ref().is_some_and(|files| files.needs_support()), FILES),
         (spec.checkpoint_dir().is_some(), CHECKPOINT_DIRS),
@@ -251,8 +244,34 @@ fn is_about_nodes(requirement: &Requirement) -> bool {
     }
 }
 
+fn level_of_capacity(change: &crate::CapacityChange) -> u32 {
+    highest([
+        (change.hardware.is_set(), NODE_HEALTH),
+        (change.capabilities.is_set(), CAPABILITIES),
+        (!change.file_support.is_empty(), FILES),
+        (change.agent_level > 0, CHECKPOINT_FOLDERS),
+        (!change.notices.0.is_empty(), SPOT),
+        (change.shapes.iter().any(|shape| shape.pods.0.is_some()), POD_LIMITS),
+        (!change.data_refusal.is_empty(), DATA_REFUSAL),
+        (!change.trouble.is_empty(), MEMBER_TROUBLE),
+        (change.node_labels.are_told(), NODE_LABELS),
+    ])
+}
+
+fn level_of_adoption(adopt: &crate::Adopt) -> u32 {
+    let crate::Adopt { capacity, held } = adopt;
+    highest([
+        (capacity.hardware.is_set(), NODE_HEALTH),
+        (held.iter().any(|held| has_direct_data(&held.assignment)), DIRECT_DATA),
+        (capacity.capabilities.is_set(), CAPABILITIES),
+        (!capacity.file_support.is_empty() || held.iter().any(|held| uses_store(&held.assignment)), FILES),
+        (capacity.agent_level > 0, CHECKPOINT_FOLDERS),
+    ])
+}
+
 fn level_of_report(report: &AttemptReport) -> u32 {
     highest([
+        (report.faults.is_some(), NODE_HEALTH),
         (report.gpu_use.is_some(), GPU_USE),
         (!report.closed.is_empty(), CLAIM_EXCHANGES),
         (report.waiting.is_some(), WAITING_REASONS),
@@ -297,10 +316,10 @@ fn level_of_burst(command: &BurstCommand) -> u32 {
 
 /// Returns the feature level that a fault needs.
 pub fn level_of_fault(kind: FaultKind, options: &FaultOptions) -> u32 {
-    if *options != FaultOptions::default() {
-        return FAULT_OPTIONS;
-    }
     match kind {
+        FaultKind::BadNode => NODE_HEALTH,
+        FaultKind::Hang => HANGS,
+        _ if *options != FaultOptions::default() => FAULT_OPTIONS,
         FaultKind::Drain | FaultKind::Partition | FaultKind::Kill | FaultKind::Pause => 0,
         FaultKind::Outage => OUTAGE_FAULTS,
         FaultKind::NodeDrain | FaultKind::NodeKill | FaultKind::PodKill => NODE_FAULTS,
@@ -317,11 +336,8 @@ pub fn level_of_fault(kind: FaultKind, options: &FaultOptions) -> u32 {
 }
 
 fn level_of_step(step: &FaultStep) -> u32 {
-    if step.options.is_set() || step.group.is_set() {
-        GAME_DAY_VERDICTS
-    } else {
-        level_of_fault(step.kind, &step.options)
-    }
+    let of_settings = highest([(step.options.is_set() || step.group.is_set(), GAME_DAY_VERDICTS)]);
+    of_settings.max(level_of_fault(step.kind, &step.options))
 }
 
 fn level_of_findings(findings: &ProbeGameDay) -> u32 {
@@ -337,10 +353,9 @@ fn level_of_game_day(spec: &GameDaySpec) -> u32 {
         || spec.steady_state.is_set()
         || spec.scope.is_set()
         || spec.limits.jobs.is_set();
-    if has_settings || spec.faults.iter().any(|fault| fault.draw.is_set() || fault.options.is_set()) {
-        return GAME_DAY_VERDICTS;
-    }
-    spec.faults.iter().map(|fault| level_of_fault(fault.kind, &fault.options)).max().unwrap_or(0)
+    let has_details = spec.faults.iter().any(|fault| fault.draw.is_set() || fault.options.is_set());
+    let of_faults = spec.faults.iter().map(|fault| level_of_fault(fault.kind, &fault.options));
+    of_faults.fold(highest([(has_settings || has_details, GAME_DAY_VERDICTS)]), u32::max)
 }
 
 fn level_of_spec(spec: &Spec) -> u32 {
@@ -350,6 +365,7 @@ fn level_of_spec(spec: &Spec) -> u32 {
         Spec::Quota(crate::QuotaSpec::ClusterQueue(queue)) if queue.min_runtime.is_set() => MIN_RUNTIME,
         Spec::Quota(_) | Spec::Budget(_) => QUEUES,
         Spec::ResourceQuota(_) => RESOURCE_QUOTAS,
+        Spec::Notifier(spec) if spec.topics.contains(&NotifierTopic::NodeHealth) => NODE_HEALTH,
         Spec::Notifier(spec) if spec.topics.contains(&NotifierTopic::Outputs) => KEPT_OUTPUTS,
         Spec::IdlePolicy(_) | Spec::Notifier(_) => GPU_USE,
         Spec::Namespace(spec) if !spec.labels.is_empty() => QUEUES,
@@ -371,6 +387,7 @@ fn level_of_spec(spec: &Spec) -> u32 {
 fn level_of_job(spec: &JobSpec) -> u32 {
     highest([
         (!spec.constraints.is_empty(), CONSTRAINTS),
+        (spec.rules.sizes.is_some(), GANG_SIZES),
         (spec.rules.serving.is_some(), DEPLOYMENTS),
         (spec.rules.files.is_some(), FILES),
         (spec.checkpoint_dir().is_some(), CHECKPOINT_DIRS),
@@ -380,6 +397,7 @@ fn level_of_job(spec: &JobSpec) -> u32 {
         (!spec.constraints.device_claims.is_empty(), DEVICE_CLAIMS),
         (spec.rules.written.is_some(), WRITTEN_STATUS),
         (spec.rules.checkpoint_layout.is_some() || spec.rules.checkpoint_has_kind, CHECKPOINT_FOLDERS),
+        (spec.rules.hang_timeout.is_some(), HANGS),
         (spec.node_selector.0.iter().any(is_about_nodes), NODE_LABELS),
         (spec.rules.child_jobs.is_some() || spec.rules.managed_by.is_some(), CHILD_JOBS),
     ])
@@ -400,8 +418,10 @@ fn level_of_placement(spec: &PlacementSpec) -> u32 {
         partition_policy,
         spread,
         restart_time,
+        cuda,
     } = spec;
     highest([
+        (cuda.is_some(), CUDA),
         (partition_policy.is_none(), CONSTRAINTS),
         (spread.is_some(), SHARES),
         (restart_time.is_some(), SPOT),

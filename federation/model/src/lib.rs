@@ -41,14 +41,17 @@ mod file_support;
 mod finish;
 mod fleet_use;
 mod game_day;
+mod gang_sizes;
 mod gpu_product;
 mod gpu_use;
 mod growing_set;
+mod hardware;
 mod idle;
 mod ids;
 mod index_set;
 pub mod instances;
 mod job;
+mod job_faults;
 mod job_files;
 mod job_rules;
 mod job_spec;
@@ -60,6 +63,7 @@ mod meta;
 mod missing_outputs;
 mod money;
 mod node_groups;
+mod node_health;
 mod node_labels;
 mod nodes;
 mod notifier;
@@ -152,13 +156,18 @@ pub use game_day::{
     StartGameDay, SteadyState, StepState, StopCondition, StopGameDay, TargetChoice, TargetDraw,
     TimelineEntry, Verdict, Work,
 };
+pub use gang_sizes::GangSizes;
 pub use gpu_product::gpu_product;
 pub use gpu_use::{AttemptUse, GpuUse, IDLE_PERCENT, Quiet, QuietStep, UseReport, UseSource, UseTotals};
 pub use growing_set::GrowingSet;
+pub use hardware::{CudaVersion, Driver, Hardware, NodeSignal};
 pub use idle::{IdleAction, IdlePolicySpec, IdleRule, IdleState, IdleWarning, PostponeIdle, WarnIdle};
 pub use ids::{DocumentHash, Epoch, MemberName, Principal, Revision, Uid};
 pub use index_set::IndexSet;
 pub use job::{Job, JobPhase, Reservation};
+pub use job_faults::{
+    AttemptFaults, FaultCounts, HANG_ANNOTATION, Hang, JobFaults, NodeName, PodFault, PodFaultKind, RankState,
+};
 pub use job_files::{JobFiles, Outputs};
 pub use job_rules::{
     CheckpointLayout, Completion, ConditionPattern, ContainerExit, DISRUPTION, ExitCodes, FailureAction,
@@ -175,6 +184,7 @@ pub use muster_mutant::mutant;
 #[cfg(debug_assertions)]
 pub use muster_mutant::mutants;
 pub use node_groups::{GROUP_LABEL, OpenGroups, PoolHost};
+pub use node_health::{CHECK_NAMESPACE, Evidence, JudgeNode, NodeFault, NodeHealth, NodeRecord, NodeRuling};
 pub use node_labels::{NodeLabel, NodeLabels};
 pub use nodes::{NodeFree, NodeRun, NodeShape, Nodes, NodesDiff, PodClaim, PodRoom};
 pub use notifier::{Notified, Notifier, NotifierFormat, NotifierSpec, NotifierTopic};

@@ -21,6 +21,8 @@ pub enum NotifierTopic {
     GameDay,
     /// A job's outputs could not be stored, were stored late, or are gone.
     Outputs,
+    /// A Node was quarantined or released.
+    NodeHealth,
 }
 
 /// The form of a Notifier's messages.
@@ -84,7 +86,7 @@ pub struct Notified {
 impl NotifierTopic {
     /// Whether its Events belong to no namespace.
     pub fn is_about_the_fleet(self) -> bool {
-        matches!(self, NotifierTopic::MemberLost | NotifierTopic::GameDay)
+        matches!(self, NotifierTopic::MemberLost | NotifierTopic::GameDay | NotifierTopic::NodeHealth)
     }
 }
 

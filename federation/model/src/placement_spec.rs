@@ -44,6 +44,8 @@ pub struct PlacementSpec {
     pub spread: Option<SpreadOver>,
     /// The time from a decision to start the job until it does useful work; see [`PlacementSpec::restart`].
     pub restart_time: Option<DurationMs>,
+    /// The CUDA that the Nodes' drivers must support.
+    pub cuda: Option<crate::CudaVersion>,
 }
 
 /// The policy is hashed without its `Option`, so that state digests of older versions stay valid.
@@ -62,6 +64,7 @@ impl Hash for PlacementSpec {
             fence_after,
             spread,
             restart_time,
+            cuda,
         } = self;
         (cluster_selector, gpus, datasets, spot, max_hourly_cost, expected_duration, deadline, checkpoint)
             .hash(state);
@@ -74,6 +77,9 @@ impl Hash for PlacementSpec {
         }
         if let Some(restart_time) = restart_time {
             restart_time.hash(state);
+        }
+        if let Some(cuda) = cuda {
+            cuda.hash(state);
         }
     }
 }

@@ -163,6 +163,10 @@ pub struct DesiredAttempt {
     pub data: Vec<DataUse>,
     /// Those of the datasets that each pod fetches itself.
     pub direct_data: Vec<crate::DirectData>,
+    /// The hardware faults and hangs of earlier attempts.
+    pub faults: crate::FaultCounts,
+    /// Those of its Nodes on which no further pod may start.
+    pub quarantined: Vec<u32>,
 }
 
 impl DesiredAttempt {

@@ -40,6 +40,10 @@ pub enum StopCause {
     Evicted,
     /// The pod was lost with its Node, or ended by its kubelet.
     Lost,
+    /// The program failed after a signal of broken hardware, for at most the third time.
+    Hardware,
+    /// The job made no progress, for the first or second time.
+    Hung,
 }
 
 /// The rules of a `podFailurePolicy` that judge a stopped pod.
@@ -78,6 +82,9 @@ impl StopCause {
     /// First word in the message of a pod whose spot machine was taken back.
     pub const SPOT_INTERRUPTION: &str = "SpotInterruption";
 
+    /// First word in the message of a pod that an injected fault killed.
+    pub const INJECTED_FAULT: &str = "InjectedFault";
+
     /// Returns what this cause means for the job.
     pub fn effects(self) -> StopEffects {
         let harmless = |event| StopEffects {
@@ -99,6 +106,8 @@ impl StopCause {
             StopCause::Drained => disruption("Moved"),
             StopCause::Noticed => disruption("SpotNotice"),
             StopCause::Fenced => disruption("Fenced"),
+            StopCause::Hardware => StopEffects { backs_off: true, ..disruption("HardwareFault") },
+            StopCause::Hung => StopEffects { restarts_deadline: false, ..harmless("Hung") },
             StopCause::Evicted => failure,
             StopCause::Lost => StopEffects { backs_off: true, ..failure },
         }

@@ -1,9 +1,9 @@
 //! The words by which the API, files and messages name the variants of an enum.
 
 use crate::{
-    Backend, Capability, CostKind, Direction, FailureAction, FairStrategy, Fate, FaultKind, GpuSource,
-    IdleAction, NotifierFormat, NotifierTopic, PartitionPolicy, PendingReason, PreemptionPolicy, PriceClass,
-    ProbeKind, RunPhase, SpotUse, SpreadOver, StopPolicy, UseSource, Verdict,
+    Backend, Capability, CostKind, Direction, Evidence, FailureAction, FairStrategy, Fate, FaultKind,
+    GpuSource, IdleAction, NodeRuling, NotifierFormat, NotifierTopic, PartitionPolicy, PendingReason,
+    PreemptionPolicy, PriceClass, ProbeKind, RunPhase, SpotUse, SpreadOver, StopPolicy, UseSource, Verdict,
 };
 
 /// Implements `ALL`, `word` and `of_word`. A variant without a word does not compile.
@@ -42,6 +42,10 @@ words! {
         QueueWait: "queueWait",
     }
     Direction { Both: "both", Inbound: "in", Outbound: "out" }
+    Evidence {
+        Signal: "signal", Check: "check", Administrator: "administrator", Lost: "lost", Retry: "retry", Streak: "streak",
+        Hang: "hang", Injected: "injected",
+    }
     FailureAction { Count: "Count", FailIndex: "FailIndex", FailJob: "FailJob", Ignore: "Ignore" }
     Fate {
         Exposed: "Exposed", Unharmed: "Unharmed", Stopped: "Stopped", Recovered: "Recovered", Failed: "Failed",
@@ -65,9 +69,12 @@ words! {
         SpotNotice: "spot-notice",
         ZoneLoss: "zone-loss",
         StoreOutage: "store-outage",
+        BadNode: "bad-node",
+        Hang: "hang",
     }
     GpuSource { Nvml: "nvml", Simulated: "simulated", Kubernetes: "kubernetes" }
     IdleAction { Report: "Report", Suspend: "Suspend", Delete: "Delete" }
+    NodeRuling { Quarantine: "quarantine", Check: "check", Release: "release", Forget: "forget" }
     NotifierFormat { Json: "JSON", Slack: "Slack" }
     NotifierTopic {
         JobCompleted: "JobCompleted",
@@ -77,6 +84,7 @@ words! {
         MemberLost: "MemberLost",
         GameDay: "GameDay",
         Outputs: "Outputs",
+        NodeHealth: "NodeHealth",
     }
     PartitionPolicy { Keep: "Keep", Fence: "Fence", DuplicateOk: "DuplicateOk" }
     PriceClass { OnPrem: "onPrem", OnDemand: "onDemand", Spot: "spot" }

@@ -211,9 +211,9 @@ impl Packing<'_> {
         let mut open =
             targets.filter_map(|name| self.view.member(name)).filter(|member| takes_jobs(member).is_ok());
         open.any(|member| {
-            let nodes = &member.cluster().status.nodes;
             let ways = offers(self.view.prices(), demand, member, self.now).unwrap_or_default();
-            ways.iter().any(|offer| room(demand, offer, nodes, &Typical::default(), &BTreeSet::new()).is_ok())
+            ways.iter()
+                .any(|offer| room(demand, offer, member, &Typical::default(), &BTreeSet::new()).is_ok())
         })
     }
 

@@ -99,12 +99,19 @@ pub struct ClusterReport {
     pub policy: Option<GrantPolicy>,
     /// The reason for rejection; `None` if the cluster can take the job now.
     pub rejected: Option<Rejected>,
+    /// Remarks on its Nodes: how many the job gets, which are excluded, and how faults rank them.
+    pub notes: Vec<String>,
 }
 
 impl ClusterReport {
     /// Whether it can take the job now.
     pub fn is_feasible(&self) -> bool {
         self.rejected.is_none()
+    }
+
+    /// Returns the notes as further clauses of a sentence.
+    pub fn remarks(&self) -> String {
+        self.notes.iter().flat_map(|note| ["; ", note]).collect()
     }
 }
 
@@ -206,10 +213,18 @@ impl PlacementReport {
             (_, None) => "no cluster has joined the federation".to_owned(),
             (Verdict::Wait, Some((cluster, reason))) => {
                 let reserved = self.reserved.as_ref().map(|it| format!("; {it}")).unwrap_or_default();
-                format!("no cluster can take it now; {}: {reason}{reserved}", cluster.name)
+                format!(
+                    "no cluster can take it now; {}: {reason}{}{reserved}",
+                    cluster.name,
+                    cluster.remarks()
+                )
             }
             (Verdict::Never, Some((cluster, reason))) => {
-                format!("no cluster can ever take it as it is; {}: {reason}", cluster.name)
+                format!(
+                    "no cluster can ever take it as it is; {}: {reason}{}",
+                    cluster.name,
+                    cluster.remarks()
+                )
             }
         }
     }
@@ -271,7 +286,10 @@ impl PlacementReport {
             .unwrap_or_default();
         let name = self.chosen.as_ref().map(MemberName::as_str).unwrap_or_default();
         let unfenced = if self.unfenced { UNFENCED } else { "" };
-        format!("can start now on {name}{total}{unfenced}")
+        format!(
+            "can start now on {name}{total}{unfenced}{}",
+            chosen.map(ClusterReport::remarks).unwrap_or_default()
+        )
     }
 
     /// The cluster that is closest to taking it: one where waiting is enough, else where the least would have to

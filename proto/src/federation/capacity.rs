@@ -37,6 +37,7 @@ impl From<&CapacityChange> for pb::Capacity {
             data_refusal: capacity.data_refusal.to_string(),
             file_support: crate::log::LogForm::form(&capacity.file_support),
             capabilities: crate::log::LogForm::form(&capacity.capabilities),
+            hardware: crate::log::LogForm::form(&capacity.hardware),
             notices: capacity.notices.0.iter().map(Into::into).collect(),
             node_labels: capacity.node_labels.0.iter().map(Into::into).collect(),
         }
@@ -77,6 +78,7 @@ impl TryFrom<pb::Capacity> for CapacityChange {
             trouble: capacity.trouble.into(),
             data_refusal: capacity.data_refusal.into(),
             file_support: file_support(capacity.file_support)?,
+            hardware: super::health::read_hardware(capacity.hardware),
             capabilities: Added(Capabilities(capacity.capabilities.unwrap_or_default())),
             notices,
             node_labels: NodeLabels(Arc::new(capacity.node_labels.into_iter().map(Into::into).collect())),

@@ -104,6 +104,7 @@ mod tests {
             capabilities: muster_model::Added::default(),
             file_support: muster_model::FileSupport::default(),
             notices: muster_model::Notices::default(),
+            hardware: muster_model::Added::default(),
         }))
     }
 

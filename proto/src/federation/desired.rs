@@ -36,6 +36,8 @@ impl From<&DesiredAttempt> for pb::DesiredAttempt {
             index_failures: index_failures_form(&attempt.index_failures),
             children: child_progress_form(&attempt.children),
             data: forms(&attempt.data),
+            faults: muster_model::Added(attempt.faults).form(),
+            quarantined: attempt.quarantined.clone(),
             direct_data: attempt.direct_data.iter().map(Into::into).collect(),
         }
     }
@@ -67,6 +69,8 @@ impl TryFrom<pb::DesiredAttempt> for DesiredAttempt {
             checkpoint: log_forms(Vec::from_iter(attempt.checkpoint), "checkpoint")?.pop(),
             data: log_forms(attempt.data, "data")?,
             direct_data: convert_all(attempt.direct_data, "direct_data")?,
+            faults: log_forms(Vec::from_iter(attempt.faults), "faults")?.pop().unwrap_or_default(),
+            quarantined: attempt.quarantined,
         })
     }
 }

@@ -99,6 +99,8 @@ impl From<&FaultOrder> for pb::FaultOrder {
             FaultKind::SpotNotice => pb::FaultKind::SpotNotice,
             FaultKind::ZoneLoss => pb::FaultKind::ZoneLoss,
             FaultKind::StoreOutage => pb::FaultKind::StoreOutage,
+            FaultKind::BadNode => pb::FaultKind::BadNode,
+            FaultKind::Hang => pb::FaultKind::Hang,
         };
         Self {
             id: order.id.to_string(),
@@ -134,6 +136,8 @@ impl TryFrom<pb::FaultOrder> for FaultOrder {
             pb::FaultKind::SpotNotice => FaultKind::SpotNotice,
             pb::FaultKind::ZoneLoss => FaultKind::ZoneLoss,
             pb::FaultKind::StoreOutage => FaultKind::StoreOutage,
+            pb::FaultKind::BadNode => FaultKind::BadNode,
+            pb::FaultKind::Hang => FaultKind::Hang,
             pb::FaultKind::Unspecified => return Err(FieldError::new("kind", UNKNOWN_VALUE)),
         };
         Ok(Self {

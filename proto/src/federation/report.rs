@@ -29,6 +29,7 @@ impl From<&AttemptReport> for pb::AttemptReport {
             waiting: waiting_form(report.waiting.as_deref()),
             closed: report.closed.iter().map(Into::into).collect(),
             gpu_use: report.gpu_use.form(),
+            faults: report.faults.form(),
         }
     }
 }
@@ -54,6 +55,7 @@ impl TryFrom<pb::AttemptReport> for AttemptReport {
             waiting: read_waiting(report.waiting),
             closed: convert_all(report.closed, "closed")?,
             gpu_use: log_forms(Vec::from_iter(report.gpu_use), "gpu_use")?.pop(),
+            faults: report.faults.and_then(super::health::read_faults).map(Into::into),
         })
     }
 }

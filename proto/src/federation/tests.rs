@@ -39,6 +39,7 @@ fn capacity() -> CapacityChange {
             until: Some(muster_model::TimeMs(7)),
             cause: "preempted".into(),
         }]),
+        hardware: muster_model::Added::default(),
     }
 }
 
@@ -64,6 +65,7 @@ fn report(epoch: u64, state: ReportedState) -> AttemptReport {
         })),
         closed: vec![PodClaim { pod_set: 1, node: 3, pods: 2 }],
         gpu_use: Some(Box::new(muster_model::UseTotals { idle_gpu_ms: 7, ..Default::default() })),
+        faults: None,
     }
 }
 
@@ -120,6 +122,8 @@ fn desired(epoch: u64, body_bytes: usize) -> DesiredAttempt {
         })),
         data: vec![data_use()],
         direct_data: vec![DirectData { digest: ContentDigest([7; 32]), bytes: 9 }],
+        faults: muster_model::FaultCounts::default(),
+        quarantined: Vec::new(),
     }
 }
 

@@ -83,6 +83,7 @@ pub(super) fn job_form(job: &Job, share: &mut impl Share) -> pb::Job {
         arrival: job.arrival.form(),
         missing_outputs: job.missing_outputs.form(),
         checkpoints: job.checkpoints.form(),
+        faults: job.faults.form(),
         phase: Some(phase),
     }
 }
@@ -114,6 +115,7 @@ pub(super) fn read_job(form: pb::Job, shared: &impl Shared) -> Result<Job, Field
         arrival: value("arrival", form.arrival)?,
         missing_outputs: value("missing_outputs", form.missing_outputs)?,
         checkpoints: value("checkpoints", form.checkpoints)?,
+        faults: value("faults", form.faults)?,
         index_failures: value("index_failures", form.index_failures)?,
         children: value("children", form.children)?,
     })
@@ -149,6 +151,8 @@ impl Durable for Attempt {
             meter: self.meter.form(),
             rented: self.rented.form(),
             progress: self.progress.form(),
+            recorded_faults: self.recorded_faults,
+            quarantined: self.quarantined.clone(),
             state: Some(state),
         }
     }
@@ -177,6 +181,8 @@ impl Durable for Attempt {
             meter: value("meter", form.meter)?,
             rented: value("rented", form.rented)?,
             progress: value("progress", form.progress)?,
+            recorded_faults: form.recorded_faults,
+            quarantined: form.quarantined,
         })
     }
 }
@@ -212,6 +218,7 @@ impl Durable for AttemptReport {
             waiting: self.waiting.form(),
             closed: self.closed.form(),
             gpu_use: self.gpu_use.form(),
+            faults: self.faults.form(),
             state: Some(state),
         }
     }
@@ -240,6 +247,7 @@ impl Durable for AttemptReport {
             waiting: value("waiting", form.waiting)?,
             closed: value("closed", form.closed)?,
             gpu_use: value("gpu_use", form.gpu_use)?,
+            faults: value("faults", form.faults)?,
         })
     }
 }

@@ -13,7 +13,7 @@ use super::pb::{self, fault, fault_owner, fault_target, report_fault};
 durable_enums! {
     FaultKind {
         Drain, Partition, Kill, Pause, Outage, NodeDrain, NodeKill, PodKill,
-        Silence, Delay, Bandwidth, SlowDisk, FullDisk, GpuFailure, SpotNotice, ZoneLoss, StoreOutage,
+        Silence, Delay, Bandwidth, SlowDisk, FullDisk, GpuFailure, SpotNotice, ZoneLoss, StoreOutage, BadNode, Hang,
     }
     Direction { Both, Inbound, Outbound }
     FaultEndCause { Expired, Aborted, Host }

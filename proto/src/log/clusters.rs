@@ -65,6 +65,8 @@ durable_structs! {
         capabilities: capabilities,
         notices: notices,
         game_day: game_day,
+        hardware: hardware,
+        health: health,
     }
     Notice => Notice { node: node, is_final: is_final, until: until_ms, cause: cause }
     Interruptions => Interruptions {

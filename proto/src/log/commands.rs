@@ -66,6 +66,7 @@ durable_structs! {
         file_support: file_support,
         capabilities: capabilities,
         notices: notices,
+        hardware: hardware,
         node_labels: node_labels,
     }
 }
@@ -230,6 +231,7 @@ impl Durable for Command {
             Command::SetActive(one) => entry::Command::SetActive(one.form()),
             Command::Idle(one) => entry::Command::Idle(one.form()),
             Command::Notified(one) => entry::Command::Notified(one.form()),
+            Command::JudgeNode(one) => entry::Command::JudgeNode(one.form()),
             Command::Model(one) => entry::Command::Model(one.form()),
             Command::StartGameDay(one) => entry::Command::StartGameDay(one.form()),
             Command::ProbeGameDay(one) => entry::Command::ProbeGameDay(one.form()),
@@ -295,6 +297,7 @@ impl Durable for Command {
             entry::Command::SetActive(one) => Command::SetActive(value("set_active", one)?),
             entry::Command::Idle(one) => Command::Idle(value("idle", one)?),
             entry::Command::Notified(one) => Command::Notified(value("notified", one)?),
+            entry::Command::JudgeNode(one) => Command::JudgeNode(value("judge_node", one)?),
             entry::Command::Model(one) => Command::Model(value("model", one)?),
             entry::Command::StartGameDay(one) => Command::StartGameDay(value("start_game_day", one)?),
             entry::Command::ProbeGameDay(one) => Command::ProbeGameDay(value("probe_game_day", one)?),

@@ -11,7 +11,7 @@ use super::pb::{self, idle_command};
 
 durable_enums! {
     IdleAction { Report, Suspend, Delete }
-    NotifierTopic { JobCompleted, JobFailed, Idle, Budget, MemberLost, GameDay, Outputs }
+    NotifierTopic { JobCompleted, JobFailed, Idle, Budget, MemberLost, GameDay, Outputs, NodeHealth }
     NotifierFormat { Json, Slack }
 }
 

@@ -47,6 +47,7 @@ durable_structs! {
         fence_after: fence_after_ms,
         spread: spread or_zero,
         restart_time: restart_time_ms,
+        cuda: cuda,
     }
     DeviceClaim => DeviceClaim {
         pod_set: pod_set,

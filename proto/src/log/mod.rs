@@ -29,6 +29,7 @@ mod error;
 mod field;
 mod game_days;
 mod gpu_use;
+mod health;
 mod jobs;
 mod objects;
 mod quota;

@@ -1,8 +1,8 @@
 //! The rules of a job and its failures by index. The agent stream carries them in the same form.
 
 use muster_model::{
-    CheckpointLayout, ConditionPattern, ExitCodes, FailureAction, FailurePattern, FailureRule, IndexFailures,
-    JobRules, Serving, SuccessRule, WrittenStatus,
+    CheckpointLayout, ConditionPattern, ExitCodes, FailureAction, FailurePattern, FailureRule, GangSizes,
+    IndexFailures, JobRules, Serving, SuccessRule, WrittenStatus,
 };
 
 use super::FieldError;
@@ -19,6 +19,7 @@ durable_structs! {
     WrittenStatus => WrittenStatus { text: text, is_finished: is_finished, failure: failure }
     ConditionPattern => ConditionPattern { kind: kind, status: status }
     Serving => Serving { deployment: deployment, spot: spot }
+    GangSizes => GangSizes { min: min, max: max }
     SuccessRule => SuccessRule { indexes: indexes, count: count }
 }
 
@@ -69,6 +70,8 @@ impl Durable for JobRules {
             files: self.files.form(),
             serving: self.serving.form(),
             models: self.models.form(),
+            hang_timeout_ms: self.hang_timeout.form(),
+            sizes: self.sizes.form(),
         })
     }
 
@@ -90,6 +93,8 @@ impl Durable for JobRules {
             files: value("files", form.files)?,
             serving: value("serving", form.serving)?,
             models: value("models", form.models)?,
+            hang_timeout: value("hang_timeout_ms", form.hang_timeout_ms)?,
+            sizes: value("sizes", form.sizes)?,
         })
     }
 }

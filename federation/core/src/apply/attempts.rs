@@ -34,6 +34,9 @@ impl Step<'_> {
         if !is_current(attempt, member, incarnation, report) {
             return;
         }
+        if let Some(faults) = &report.faults {
+            self.take_faults(&object, faults);
+        }
         match &report.state {
             ReportedState::Accepted => self.accepted(&object, incarnation, report),
             ReportedState::Running { since } => self.running(&object, incarnation, report, *since),
@@ -131,11 +134,15 @@ impl Step<'_> {
         });
         self.close_checkpoints(&object, &attempt, ending);
         self.give_claims(&attempt.assignment);
+        if ending.outcome == AttemptOutcome::Succeeded {
+            self.credit_nodes(object.job_uid(), &attempt.assignment);
+        }
         if object.is_share() {
             self.note_lost_share(&object, &attempt, ending);
         } else {
             self.note_end(&object, &attempt, ending);
             self.note_disruption(&object, ending);
+            self.learn_from_end(&object);
             self.stop_deadline_if_held(&object.key);
         }
         self.grant_reserved();
@@ -272,10 +279,10 @@ fn settle(job: &mut Job, attempt: &Attempt, ending: &Ending, now: TimeMs) {
             job.pods.failed = failed_by_disruption(&job.spec.rules, &seen_last);
             match disruption_failure(job, attempt, &seen_last) {
                 Some(why) => job.phase = JobPhase::Finished(Box::new(finish(attempt, Some(why), now))),
-                None => wait_again(job, now),
+                None => wait_again(job, attempt, now),
             }
         }
-        AttemptOutcome::Stopped => wait_again(job, now),
+        AttemptOutcome::Stopped => wait_again(job, attempt, now),
     }
 }
 
@@ -314,9 +321,13 @@ fn disruption_failure(job: &Job, attempt: &Attempt, pods: &PodCounts) -> Option<
     }
 }
 
-fn wait_again(job: &mut Job, now: TimeMs) {
-    if job.phase == JobPhase::Active {
-        job.phase = JobPhase::Queued;
+fn wait_again(job: &mut Job, attempt: &Attempt, now: TimeMs) {
+    if job.phase != JobPhase::Active {
+        return;
+    }
+    job.phase = JobPhase::Queued;
+    // A job that hung or lost a Node keeps its turn. Otherwise the jobs behind it would take its GPUs.
+    if attempt.recorded_faults == 0 || muster_model::mutant!(hung_jobs_lose_their_turn) {
         job.queued_at = now;
     }
 }

@@ -22,6 +22,7 @@ impl Step<'_> {
             split(&attempt.closed, &exchange.claims).ok_or("the attempt misses no such places")?;
         let part = |claims: &[PodClaim]| Assignment { claims: claims.to_vec(), ..assignment.clone() };
         self.check_flavors(&part(&exchange.claims))?;
+        self.check_quarantine(&object.key, &part(&exchange.claims))?;
         self.take_claims(member, &part(&exchange.claims))?;
         let claims = replaced(&assignment.claims, &given_up, &exchange.claims);
         self.pay_rent(attempt, self.time);
@@ -29,13 +30,17 @@ impl Step<'_> {
         let object = self.change_job(&object, |job| {
             if let Some(attempt) = &mut job.attempt {
                 attempt.rented = rented;
+                attempt.quarantined.retain(|node| claims.iter().any(|claim| claim.node == *node));
                 attempt.assignment.claims = claims;
                 attempt.closed = still_closed;
             }
         });
         self.give_claims(&part(&given_up));
         let pods: u32 = given_up.iter().map(|claim| claim.pods).sum();
-        let message = format!("{pods} pods get other Nodes of {member}: theirs take none any more");
+        let message = match attempt.recorded_faults {
+            0 => format!("{pods} pods get other Nodes of {member}: theirs take none any more"),
+            _ => format!("The retry gets another Node of {member}"),
+        };
         self.note(&object, "OtherNodes", &message, EventSeverity::Normal);
         Ok(())
     }

@@ -247,6 +247,9 @@ impl Step<'_> {
         {
             self.set_drained(member, &key.name, false, None);
         }
+        if let (FaultKind::BadNode, Some(member)) = (fault.spec.kind, fault.spec.target.member()) {
+            self.forget_injected(member);
+        }
         let object = self.store_fault(&object, fault);
         self.tell_fault(&object, "FaultReverted");
         self.step_moved(&object);

@@ -94,6 +94,7 @@ impl Step<'_> {
                 recount(status, &held);
             }
         });
+        self.take_hardware(change);
         if object.as_deref().and_then(contact) != before {
             self.follow_contact(&change.member);
         }

@@ -19,9 +19,11 @@ mod game_days;
 mod grants;
 mod idle;
 mod impacts;
+mod job_faults;
 mod jobs;
 mod members;
 mod models;
+mod node_records;
 mod notes;
 mod notifiers;
 mod objects;
@@ -143,6 +145,7 @@ impl Step<'_> {
             Command::SetActive(change) => self.set_active(change),
             Command::Idle(command) => self.decide_idle(command),
             Command::Notified(progress) => self.advance_notifier(progress),
+            Command::JudgeNode(order) => self.judge_node(order),
             Command::Adopt(adopt) => self.adopt(adopt),
             Command::RaiseFeatureLevel { level } => {
                 self.state.feature_level = self.state.feature_level.max(*level);

@@ -118,6 +118,7 @@ impl Step<'_> {
             check_claims(job, assignment)?;
         }
         self.check_resource_quotas(key, job, assignment)?;
+        self.check_quarantine(key, assignment)?;
         if job.workload.is_some() || assignment.charge.is_some() {
             return self.admit_job(&object, job, assignment);
         }
@@ -235,6 +236,9 @@ impl Step<'_> {
         let Some(reservation) = object.job().and_then(Job::reservation) else { return };
         if reservation.assignment.after.iter().any(|(key, epoch)| self.is_live(key, *epoch)) {
             return;
+        }
+        if self.check_quarantine(key, &reservation.assignment).is_err() {
+            return self.release_reservation(&object);
         }
         if reservation.assignment.charge.is_some() {
             return self.start_reserved(&object, &reservation.assignment);

@@ -141,6 +141,7 @@ impl Step<'_> {
             incarnation: Some(capacity.incarnation.clone()),
             state: AttemptState::Accepted,
             rented,
+            quarantined: self.quarantined_in(&object.key, &assignment),
             ..Attempt::new(held.epoch, Assignment { charge, ..assignment }, now)
         };
         let is_deleted = object.meta.deletion.is_some();

@@ -21,7 +21,7 @@ pub struct GpuStates {
     pub reserved: u64,
     /// Open to new jobs.
     pub free: u64,
-    /// Not allocated, on a member that is cordoned or drained.
+    /// Not allocated, on a member that is cordoned or drained, or on a quarantined Node.
     pub closed: u64,
     /// On a member that is out of contact.
     pub unreachable: u64,
@@ -106,6 +106,16 @@ impl State {
             } else {
                 states.free = free;
             }
+        }
+        let nodes = &cluster.status.nodes;
+        for node in cluster.status.health.quarantined() {
+            let Some(states) = nodes.shape(node).and_then(|shape| models.get_mut(shape.gpu_model.as_ref()?))
+            else {
+                continue;
+            };
+            let closed = nodes.free[node as usize].free.gpu_milli.min(states.free);
+            states.free -= closed;
+            states.closed += closed;
         }
         models
     }

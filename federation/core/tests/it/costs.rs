@@ -58,6 +58,7 @@ impl Hub {
             waiting: None,
             closed,
             gpu_use: None,
+            faults: None,
         };
         let member = attempt.assignment.member.clone();
         self.at(at).ok(Command::ReportAttempts {

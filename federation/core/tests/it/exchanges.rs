@@ -37,6 +37,7 @@ fn report_closed(world: &mut World, closed: Vec<PodClaim>) {
         waiting: None,
         closed,
         gpu_use: None,
+        faults: None,
     };
     let member = MemberName::new("a");
     world.ok(Command::ReportAttempts { member, incarnation: incarnation(1), reports: vec![report] });

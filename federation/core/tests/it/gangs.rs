@@ -67,6 +67,7 @@ fn report(world: &mut World, state: ReportedState, completed: &str) {
         waiting: None,
         closed: Vec::new(),
         gpu_use: None,
+        faults: None,
     };
     let member = attempt.assignment.member.clone();
     world.ok(Command::ReportAttempts { member, incarnation: incarnation(1), reports: vec![report] });

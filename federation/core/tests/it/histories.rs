@@ -276,6 +276,7 @@ fn stale(world: &mut World, name: &str, epoch: u64) {
         waiting: None,
         closed: Vec::new(),
         gpu_use: None,
+        faults: None,
     };
     let command = |reports| Command::ReportAttempts {
         member: MemberName::new("a"),

@@ -138,6 +138,7 @@ fn the_ledger_has_the_use_and_the_idle_money_of_a_run() {
         waiting: None,
         closed: Vec::new(),
         gpu_use: Some(Box::new(totals)),
+        faults: None,
     };
     let member = MemberName::new("a");
     let applied =

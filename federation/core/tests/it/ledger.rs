@@ -135,6 +135,7 @@ fn compute_counts_from_the_reported_start_to_the_end() {
             waiting: None,
             closed: Vec::new(),
             gpu_use: None,
+            faults: None,
         };
         world.apply(Command::ReportAttempts {
             member: MemberName::new("a"),

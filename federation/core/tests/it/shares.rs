@@ -78,6 +78,7 @@ impl Fleet {
             waiting: None,
             closed: Vec::new(),
             gpu_use: None,
+            faults: None,
         };
         change(&mut report);
         let member = attempt.assignment.member.clone();

@@ -88,6 +88,7 @@ pub fn capacity(member: &str, nodes: u32) -> Command {
         capabilities: muster_model::Added::default(),
         file_support: muster_model::FileSupport::default(),
         notices: muster_model::Notices::default(),
+        hardware: muster_model::Added::default(),
     })
 }
 
@@ -198,6 +199,7 @@ impl World {
             waiting: None,
             closed: Vec::new(),
             gpu_use: None,
+            faults: None,
         };
         let member = attempt.assignment.member.clone();
         self.ok(Command::ReportAttempts { member, incarnation: incarnation(1), reports: vec![report] });

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use muster_chaos_plan::{Draw, picks_one_node};
 use muster_core::{Exposure, State};
 use muster_model::{
-    Capability, Cluster, FaultKind, FaultSpec, FaultStep, GameDaySpec, JobScope, Key, Object, Readiness,
-    Status, level, mutant,
+    Capability, Cluster, FaultCounts, FaultKind, FaultSpec, FaultStep, GameDaySpec, Job, JobScope, Key,
+    Object, Readiness, Status, kinds, level, mutant,
 };
 
 /// The interval at which an agent kills pods under `pod-kill`.
@@ -40,6 +40,10 @@ pub(super) fn stopped_pods(fault: &FaultSpec, exposure: &Exposure<'_>) -> u32 {
     // A share ends with its first killed pod.
     if fault.kind == FaultKind::GpuFailure || exposure.holder.is_share() {
         return 1;
+    }
+    // Where no other Node is free, each retry is killed too.
+    if fault.kind == FaultKind::BadNode {
+        return exposure.pods().saturating_mul(kills(fault) as u32);
     }
     if fault.kind != FaultKind::PodKill {
         return exposure.pods();
@@ -89,7 +93,15 @@ fn narrow(fault: &mut FaultSpec, allowed: &[Exposure<'_>], draw: &mut Draw) {
         let with_gpus =
             running.filter(|it| it.attempt.assignment.requests.iter().any(|pod| pod.gpu_milli > 0));
         fault.options.jobs = Some(draw.some(with_gpus.map(uid).collect(), 1));
+    } else if fault.kind == FaultKind::Hang {
+        let watched = running
+            .filter(|it| !it.holder.key.is(kinds::POD) && it.holder.job().is_some_and(restarts_after_hang));
+        fault.options.jobs = Some(draw.some(watched.map(uid).collect(), 1));
     }
+}
+
+fn restarts_after_hang(job: &Job) -> bool {
+    job.spec.rules.hang_timeout.is_some() && job.fault_counts().hangs + 1 < FaultCounts::FATAL_HANG
 }
 
 fn kills(fault: &FaultSpec) -> usize {

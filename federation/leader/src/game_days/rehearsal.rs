@@ -131,7 +131,7 @@ impl Script for Victims {
 fn closure(state: &State, fault: &FaultSpec, position: usize, stopped: &[Exposure<'_>]) -> Option<Closure> {
     let member = fault.target.member()?;
     match fault.kind {
-        FaultKind::PodKill => None,
+        FaultKind::PodKill | FaultKind::BadNode | FaultKind::Hang => None,
         FaultKind::GpuFailure => {
             let node = stopped.first()?.attempt.assignment.claims.first()?.node;
             let without_one =

@@ -104,6 +104,7 @@ impl Leader {
                     capabilities: muster_model::Added::default(),
                     file_support: FileSupport::default(),
                     notices: Notices::default(),
+                    hardware: muster_model::Added::default(),
                     ..hello.capacity.clone()
                 };
                 forget_pod_room(&mut capacity.shapes);

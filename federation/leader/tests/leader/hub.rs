@@ -188,6 +188,7 @@ impl Hub {
             waiting: None,
             closed: Vec::new(),
             gpu_use: None,
+            faults: None,
         }
     }
 }
@@ -264,6 +265,7 @@ pub fn capacity(member: &str, incarnation_folder: u128, nodes: u32) -> CapacityC
         capabilities: muster_model::Added::default(),
         file_support: muster_model::FileSupport::default(),
         notices: muster_model::Notices::default(),
+        hardware: muster_model::Added::default(),
     }
 }
 

@@ -29,9 +29,9 @@ pub struct FaultOptions {
     pub delay: DurationMs,
     /// The rate of `bandwidth` in each direction.
     pub bytes_per_second: u64,
-    /// The affected Nodes. If empty, the agent picks one for `node-drain` and `node-kill`, and other kinds affect all.
+    /// The affected Nodes. If empty, the agent picks one for `node-drain`, `node-kill` and `bad-node`; other kinds affect all.
     pub nodes: Vec<Arc<str>>,
-    /// The only jobs whose pods `node-drain`, `node-kill`, `pod-kill` and `gpu-failure` end, by their uids on the member.
+    /// The only jobs that the faults of single Nodes, GPUs and pods may hit, by their uids on the member.
     pub jobs: Option<Vec<Uid>>,
 }
 

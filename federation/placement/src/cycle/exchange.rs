@@ -28,8 +28,21 @@ impl Cycle<'_> {
         let attempt = job.attempt.as_deref()?;
         let member = self.view.member(&attempt.assignment.member)?;
         takes_jobs(member).ok()?;
+        // A bound volume may exist only on the Node that the job has, so a retry stays unless it must leave.
+        let failed_on =
+            member.cluster().status.health.failures_of(self.view.running().object(key)?.job_uid());
+        let may_stay = |claim: &PodClaim| {
+            let is_open =
+                member.cluster().status.nodes.shape(claim.node).is_some_and(|shape| shape.takes_pods());
+            is_open && failed_on.contains(&claim.node) && !attempt.quarantined.contains(&claim.node)
+        };
+        if !job.spec.constraints.volume_claims.is_empty() && attempt.closed.iter().all(may_stay) {
+            return None;
+        }
         let position = Position::of(key, job);
         let mut missing = displaced_pods(&within_charge(self.view, job), attempt, member);
+        missing.rules.share_of =
+            Some(self.view.running().object(key)?.job_uid()).filter(|_| !failed_on.is_empty());
         // These pods need not start together: place some now, and the rest in a later cycle.
         while missing.pod_sets.iter().any(|set| set.count > 0) {
             let bucket = Bucket::of(&missing);
@@ -73,7 +86,7 @@ impl Cycle<'_> {
         blocked.extend(attempt.closed.iter().map(|claim| claim.node));
         let packer = self.packer(&assignment.member)?;
         let fits = alike.filter_map(|offer| Some((offer.apart, packer.fit(gang(&demand, offer), &blocked)?)));
-        let best = fits.min_by_key(|(apart, fit)| (*apart, fit.lost, fit.left_in_pieces));
+        let best = fits.min_by_key(|(apart, fit)| (*apart, fit.last_fault, fit.lost, fit.left_in_pieces));
         best.map(|(_, fit)| fit.claims)
     }
 }
@@ -87,7 +100,8 @@ fn displaced_pods(spec: &JobSpec, attempt: &Attempt, member: &Member) -> JobSpec
         set.count = of_set.map(|claim| claim.pods).sum();
     }
     let is_closed = |node: u32| attempt.closed.iter().any(|claim| claim.node == node);
-    let other = attempt.assignment.claims.iter().map(|claim| claim.node).find(|node| !is_closed(*node));
+    // Pods move one by one, so even a gang that offers all of its places must stay in its rack.
+    let other = attempt.assignment.claims.iter().map(|claim| claim.node).min_by_key(|node| is_closed(*node));
     let labels = &member.cluster().status.node_labels;
     for requirement in &mut spec.node_selector.0 {
         if let Requirement::Same(label) = requirement

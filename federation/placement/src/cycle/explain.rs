@@ -16,12 +16,14 @@ use crate::known::view::View;
 use crate::offer::cost::Quote;
 use crate::offer::deadline::Pace;
 use crate::offer::feasible::{Offer, could_ever_fit, offers, room, usage};
+use crate::offer::health::exclusions;
 use crate::offer::score::{Rank, Score};
 use crate::queue::hold::Hold;
 use crate::queue::order::{Bucket, Class};
 use crate::queue::position::Position;
 use crate::queue::turns::Scope;
 use crate::reason::deadline::DeadlineOutlook;
+use crate::reason::nodes::{ranking, size_note};
 use crate::reason::other_job::{MayName, OtherJob};
 use crate::reason::queue::QueueReport;
 use crate::reason::rejected::Rejected;
@@ -60,6 +62,7 @@ pub fn explain_job(view: &View, key: &Key, job: &Job, now: TimeMs) -> PlacementR
     let own_spec = queued_spec(job, view.queue().uid(key).unwrap_or_default());
     let spec = within_flavors(view, &own_spec, &flavors);
     let position = view.queue().position(key).cloned().unwrap_or_else(|| Position::of(key, job));
+    let spec = cycle.as_it_would_start(spec, &position, queue.as_ref());
     let mut report = cycle.explain(&position, &spec);
     if spec.constraints.independent && report.hold.is_none() && report.obstacle.is_none() {
         let split = match &mut queue {
@@ -111,6 +114,26 @@ pub fn explain_queue(view: &View, key: &Key, job: &Job, now: TimeMs) -> Option<Q
 }
 
 impl Cycle<'_> {
+    /// Gives a gang of variable size the size with which it would start now.
+    fn as_it_would_start(
+        &mut self,
+        spec: Arc<JobSpec>,
+        position: &Position,
+        queue: Option<&QueueReport>,
+    ) -> Arc<JobSpec> {
+        let sized = match queue {
+            Some(queue) => {
+                let size = queue.assignments.first().and_then(|assignment| spec.size_in(assignment));
+                size.map(|size| Arc::new(spec.sized(size)))
+            }
+            None => {
+                let found = self.largest_place(&spec, &Precedence { position, bucket: &Bucket::of(&spec) });
+                found.map(|found| found.priced.demand.spec)
+            }
+        };
+        sized.unwrap_or(spec)
+    }
+
     /// Returns a job's requirements, or the obstacle that holds it back on every member.
     fn demand_of(&self, job: &Key, spec: &Arc<JobSpec>) -> Result<Demand, Rejected> {
         let held_by = self.view.queue().held_by(job);
@@ -283,16 +306,24 @@ impl Cycle<'_> {
         };
         let judged = offers.into_iter().map(|offer| self.judge(demand, precedence, name, member, offer));
         // Prefer the best feasible score; otherwise a temporary rejection, then the best rank.
-        let Some(Judged { offer, score, rejected, .. }) = judged.min_by(|a, b| a.rank().cmp(&b.rank()))
+        let Some(Judged { offer, score, rejected, mut notes, .. }) =
+            judged.min_by(|a, b| a.rank().cmp(&b.rank()))
         else {
             return refused(name, Rejected::GpuModel { wanted: demand.models(), has: Vec::new() });
         };
+        let excluded = exclusions(demand, member.cluster()).into_iter().map(|(_, reason)| reason);
+        notes.extend(
+            excluded
+                .filter(|reason| rejected.as_ref() != Some(reason))
+                .map(|reason| format!("{name} {reason}")),
+        );
         let quote = self.whole_quote(demand, member, &offer).unwrap_or(offer.quote);
         let report = ClusterReport {
             name: name.clone(),
             gpu_model: offer.gpus.model,
             quote: Some(quote),
             policy: Some(offer.policy),
+            notes,
             rejected,
         };
         (score, report)
@@ -307,25 +338,25 @@ impl Cycle<'_> {
         offer: Offer,
     ) -> Judged {
         let rank = rank_of(demand, member, &offer, self.siblings(demand).at(name, member));
-        let nodes = &member.cluster().status.nodes;
+
         let blocked = self.reservations.blocked_nodes(
             name,
             precedence.position,
             precedence.bucket,
             usage(demand, &offer),
         );
-        let fit = match room(demand, &offer, nodes, &self.typical, &blocked) {
+        let fit = match room(demand, &offer, member, &self.typical, &blocked) {
             Ok(fit) => takes_jobs(member).and_then(|()| self.check_ramp(name)).map(|()| fit),
-            Err(busy) => {
-                could_ever_fit(demand, &offer, nodes).and_then(|()| takes_jobs(member)).and(Err(busy))
-            }
+            Err(busy) => could_fit_after_quarantine(demand, &offer, member)
+                .and_then(|()| takes_jobs(member))
+                .and(Err(busy)),
         };
         // The free room may be reserved for another job.
         let fit = fit.map_err(|reason| {
             match self.reservations.against(name, precedence.position, precedence.bucket).next() {
                 Some(other)
                     if matches!(reason, Rejected::Busy { .. })
-                        && room(demand, &offer, nodes, &self.typical, &BTreeSet::new()).is_ok() =>
+                        && room(demand, &offer, member, &self.typical, &BTreeSet::new()).is_ok() =>
                 {
                     let (job, nodes) = (other.position.job.clone(), other.nodes.len());
                     Rejected::Reserved { job: OtherJob::Named(job), nodes, ends: other.ends }
@@ -334,7 +365,12 @@ impl Cycle<'_> {
             }
         });
         let score = fit.as_ref().ok().map(|fit| score(rank.clone(), name, fit));
-        Judged { offer, rank, score, rejected: fit.err() }
+        let health = &member.cluster().status.health;
+        let notes = fit
+            .iter()
+            .flat_map(|fit| size_note(&demand.spec).into_iter().chain(ranking(health, &fit.claims)))
+            .collect();
+        Judged { offer, rank, score, notes, rejected: fit.err() }
     }
 }
 
@@ -343,6 +379,7 @@ struct Judged {
     offer: Offer,
     rank: Rank,
     score: Option<Score>,
+    notes: Vec<String>,
     rejected: Option<Rejected>,
 }
 
@@ -375,7 +412,20 @@ fn refused(name: &MemberName, reason: Rejected) -> (Option<Score>, ClusterReport
             gpu_model: None,
             quote: None,
             policy: None,
+            notes: Vec::new(),
             rejected: Some(reason),
         },
     )
+}
+
+/// Like [`could_ever_fit`], but a gang that lacks only quarantined Nodes is told to wait for them.
+fn could_fit_after_quarantine(demand: &Demand, offer: &Offer, member: &Member) -> Result<(), Rejected> {
+    let status = &member.cluster().status;
+    let Err(too_large) = could_ever_fit(demand, offer, &status.nodes) else { return Ok(()) };
+    let quarantined = status.health.quarantined();
+    let nodes = offer.nodes.as_ref().map(|open| Arc::new(&**open | &quarantined));
+    match could_ever_fit(demand, &Offer { nodes, ..offer.clone() }, &status.nodes) {
+        Ok(()) => Err(Rejected::Quarantined(quarantined.len())),
+        Err(_) => Err(too_large),
+    }
 }

@@ -8,6 +8,7 @@ mod relocate;
 mod reserve;
 mod resource_quotas;
 mod siblings;
+mod sizes;
 mod smaller;
 mod spot;
 mod spread;
@@ -37,6 +38,7 @@ use crate::packing::usage::Usage;
 use crate::queue::order::Bucket;
 use crate::queue::position::{ClassId, Position};
 use crate::queue::turns::{Head, Scope, Turns};
+use crate::reason::nodes::{ranking, size_note};
 use crate::reason::rejected::Rejected;
 use crate::report::because;
 use crate::request::application::specs_with_quota;
@@ -120,6 +122,13 @@ struct Priced {
     places: Vec<Candidate>,
 }
 
+/// A place with room.
+struct Found {
+    priced: Priced,
+    index: usize,
+    claims: Vec<PodClaim>,
+}
+
 /// One way to run a job at one member.
 struct Candidate {
     rank: Rank,
@@ -198,7 +207,10 @@ impl<'a> Cycle<'a> {
         if self.hold_for_data(&head.position.job, &priced.demand, &priced.places[index]) {
             return None;
         }
-        let assignment = self.assign(&priced, index, claims);
+        let assignment = match self.largest_place(&class.spec, &precedence) {
+            Some(larger) => self.assign(&larger.priced, larger.index, larger.claims),
+            None => self.assign(&priced, index, claims),
+        };
         self.add(&head.position.job, uid, vec![assignment]);
         Some(())
     }
@@ -380,16 +392,21 @@ impl<'a> Cycle<'a> {
         if let Some(deployment) = priced.demand.spread_within() {
             self.spot_replicas.entry(deployment).or_default().push(place.member.clone());
         }
-        priced.assignment(index, claims)
+        let mut assignment = priced.assignment(index, claims);
+        let ranking = self
+            .view
+            .member(&place.member)
+            .and_then(|it| ranking(&it.cluster().status.health, &assignment.claims));
+        for note in size_note(&priced.demand.spec).into_iter().chain(ranking) {
+            assignment.because = format!("{}; {note}", assignment.because).into();
+        }
+        assignment
     }
 
     fn packer(&mut self, member: &MemberName) -> Option<&mut Packer> {
         match self.packers.entry(member.clone()) {
             Entry::Occupied(known) => Some(known.into_mut()),
-            Entry::Vacant(new) => {
-                let nodes = &self.view.member(member)?.cluster().status.nodes;
-                Some(new.insert(Packer::new(nodes, &self.typical)))
-            }
+            Entry::Vacant(new) => Some(new.insert(self.view.member(member)?.packer(&self.typical))),
         }
     }
 
@@ -445,5 +462,12 @@ fn rank_of(demand: &Demand, member: &Member, offer: &Offer, crowding: Crowding) 
 
 fn score(rank: Rank, member: &MemberName, fit: &Fit) -> Score {
     let load = if rank.class == PriceClass::OnPrem { fit.taken } else { u32::MAX - fit.taken };
-    Score { rank, lost: fit.lost, left_in_pieces: fit.left_in_pieces, load, member: member.clone() }
+    Score {
+        rank,
+        last_fault: fit.last_fault,
+        lost: fit.lost,
+        left_in_pieces: fit.left_in_pieces,
+        load,
+        member: member.clone(),
+    }
 }

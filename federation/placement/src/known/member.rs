@@ -7,6 +7,8 @@ use muster_model::{
     Nodes, Object, Readiness, Status, TimeMs, Uid, Unavailable, level,
 };
 
+use crate::packing::packer::Packer;
+use crate::packing::typical::Typical;
 use crate::reason::rejected::Rejected;
 
 /// A member as the hub committed it.
@@ -38,6 +40,12 @@ impl Member {
     /// Spec and status.
     pub fn cluster(&self) -> &Cluster {
         self.0.cluster().expect("only clusters are taken in")
+    }
+
+    /// Returns its Nodes, ranked by their faults.
+    pub(crate) fn packer(&self, typical: &Typical) -> Packer {
+        let status = &self.cluster().status;
+        Packer::new(&status.nodes, typical).with_faults(&status.health)
     }
 
     pub fn name(&self) -> MemberName {

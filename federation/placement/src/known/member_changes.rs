@@ -46,6 +46,7 @@ pub(crate) fn has_as_before(old: &Member, new: &Member) -> bool {
         && before.status.file_support == after.status.file_support
         && before.capabilities() == after.capabilities()
         && before.status.open_groups == after.status.open_groups
+        && excludes_the_same(before, after)
         && before.status.nodes.shapes == after.status.nodes.shapes
         && before.status.node_labels == after.status.node_labels
 }
@@ -64,6 +65,14 @@ pub(crate) fn changed_as_a_whole(before: &Cluster, after: &Cluster) -> bool {
         || before.capabilities() != after.capabilities()
         || (before.is_cordoned() && !after.is_cordoned() && !muster_model::mutant!(undrain_is_no_gain))
         || before.status.open_groups != after.status.open_groups
+        || !excludes_the_same(before, after)
         || before.status.nodes.shapes != after.status.nodes.shapes
         || before.status.node_labels != after.status.node_labels
+}
+
+/// Whether the driver and the quarantined Nodes are unchanged.
+fn excludes_the_same(before: &Cluster, after: &Cluster) -> bool {
+    let [old, new] = [before, after].map(|cluster| &cluster.status);
+    old.hardware.driver == new.hardware.driver
+        && (old.health == new.health || old.health.quarantined() == new.health.quarantined())
 }

@@ -25,11 +25,11 @@ impl SpreadJobs {
     }
 }
 
-/// Returns the spec under which a job waits. A job that is spread or has saved work depends on its earlier attempts, so it
+/// Returns the spec under which a job waits. A job that is spread, has failed or has saved work depends on its earlier attempts, so it
 /// is marked with its uid and forms a class of its own.
 pub fn queued_spec(job: &Job, uid: Uid) -> Arc<JobSpec> {
     let mut spec = job.remaining_spec();
-    if job.spread.is_some() || job.saved_work.is_some() || job.checkpoints.is_some() {
+    if job.spread.is_some() || job.saved_work.is_some() || job.checkpoints.is_some() || job.faults.is_some() {
         Arc::make_mut(&mut spec).rules.share_of = Some(uid);
     }
     spec

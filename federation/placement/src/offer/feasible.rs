@@ -12,6 +12,7 @@ use muster_model::{
 use super::cost::Quote;
 use super::deadline;
 use super::devices::check_claims;
+use super::health::check_excluded_gpus;
 use super::node_subsets::{NodeSubset, one_value, subsets, taint_on_gpus};
 use crate::known::member::Member;
 use crate::known::prices::Prices;
@@ -32,6 +33,8 @@ pub struct Offer {
     pub nodes: Option<Arc<BTreeSet<u32>>>,
     /// The part of these Nodes that each pod set may use; empty if all sets may use all of them.
     pub by_set: Vec<Arc<BTreeSet<u32>>>,
+    /// The Nodes on which the job has failed, if there are any.
+    pub failed_on: Option<Arc<BTreeSet<u32>>>,
     /// The partition policy that the job gets there.
     pub policy: GrantPolicy,
     /// Whether pods that prefer one topology domain may be spread over several.
@@ -150,6 +153,7 @@ fn ways(demand: &Demand, member: &Member) -> Result<(Vec<GpuUse>, Vec<NodeSubset
     let has = models(&member.cluster().status.nodes, &subsets);
     let uses = demand.gpu_uses(&has, member.cluster().has(Capability::GpuVendors));
     if uses.is_empty() {
+        check_excluded_gpus(demand, member)?;
         if let Some(taint) = taint_on_gpus(demand, member) {
             return Err(Rejected::NodeTaint(taint));
         }
@@ -162,12 +166,12 @@ fn ways(demand: &Demand, member: &Member) -> Result<(Vec<GpuUse>, Vec<NodeSubset
 pub fn room(
     demand: &Demand,
     offer: &Offer,
-    nodes: &Nodes,
+    member: &Member,
     typical: &Typical,
     blocked: &BTreeSet<u32>,
 ) -> Result<Fit, Rejected> {
-    let fit = Packer::new(nodes, typical).fit(gang(demand, offer), blocked);
-    fit.ok_or_else(|| busy(demand, offer, nodes))
+    let fit = member.packer(typical).fit(gang(demand, offer), blocked);
+    fit.ok_or_else(|| busy(demand, offer, &member.cluster().status.nodes))
 }
 
 /// Builds the packer's input for a job and an offer.
@@ -178,6 +182,7 @@ pub fn gang<'a>(demand: &'a Demand, offer: &'a Offer) -> Gang<'a> {
         model: gpus.model.as_ref(),
         requests: &gpus.requests,
         only: nodes.as_deref(),
+        failed_on: offer.failed_on.as_deref(),
         by_set,
     }
 }
@@ -210,7 +215,18 @@ fn offer(
     }
     let risks_deadline = deadline::check(demand, cluster.spec.price_class, &quote, now)?;
     let policy = demand.policy(cluster);
-    Ok(Offer { gpus, nodes: None, by_set: Vec::new(), policy, apart: false, risks_deadline, quote })
+    let failed_on = demand.spec.rules.share_of.map(|job| cluster.status.health.failures_of(job));
+    let failed_on = failed_on.filter(|nodes| !nodes.is_empty()).map(Arc::new);
+    Ok(Offer {
+        gpus,
+        nodes: None,
+        failed_on,
+        by_set: Vec::new(),
+        policy,
+        apart: false,
+        risks_deadline,
+        quote,
+    })
 }
 
 fn is_wanted(_: &Demand, member: &Member) -> Result<(), Rejected> {

@@ -6,5 +6,6 @@ pub mod cost;
 pub mod deadline;
 mod devices;
 pub mod feasible;
+pub mod health;
 pub mod node_subsets;
 pub mod score;

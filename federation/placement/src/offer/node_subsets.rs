@@ -10,6 +10,7 @@ use muster_model::{
 
 use super::affinity::{NodeSet, allowed, selected};
 use super::devices::{restricts, with_devices};
+use super::health::without_excluded;
 use crate::known::member::Member;
 use crate::reason::rejected::Rejected;
 use crate::request::demand::{Demand, pods};
@@ -45,8 +46,8 @@ pub fn subsets(demand: &Demand, member: &Member) -> Result<Vec<NodeSubset>, Reje
 
 /// The Nodes that the job's selector, its tolerations and the affinity and devices of each pod set allow.
 fn allowed_nodes(demand: &Demand, member: &Member) -> Result<NodeSubset, Rejected> {
-    let ClusterStatus { nodes, node_labels, .. } = &member.cluster().status;
-    let (spec, count) = (&demand.spec, nodes.free.len() as u32);
+    let spec = &demand.spec;
+    let count = member.cluster().status.nodes.free.len() as u32;
     let common = without_closed_groups(member, selected(member, &spec.node_selector)?)?;
     let mut by_set = Vec::new();
     let (affinities, any) = (&spec.constraints.affinities, NodeAffinity::default());
@@ -57,16 +58,23 @@ fn allowed_nodes(demand: &Demand, member: &Member) -> Result<NodeSubset, Rejecte
             nodes = allowed(member, affinities.get(number).unwrap_or(&any), &nodes)?;
             nodes = with_devices(demand, member, number, nodes)?;
         }
-        by_set.push(without_tainted(demand, node_labels, nodes, count)?);
+        by_set.push(usable(demand, member, nodes)?);
     }
     if by_set.windows(2).all(|pair| pair[0] == pair[1]) {
-        let nodes = by_set.pop().map_or_else(|| without_tainted(demand, node_labels, common, count), Ok)?;
+        let nodes = by_set.pop().map_or_else(|| usable(demand, member, common), Ok)?;
         return Ok(NodeSubset { nodes: nodes.map(Arc::new), ..NodeSubset::default() });
     }
     let listed = |nodes: NodeSet| Arc::new(nodes.unwrap_or_else(|| (0..count).collect()));
     let by_set: Vec<_> = by_set.into_iter().map(listed).collect();
     let all = by_set.iter().flat_map(|nodes| nodes.iter().copied()).collect();
     Ok(NodeSubset { nodes: Some(Arc::new(all)), by_set, apart: false })
+}
+
+/// Removes the Nodes that are tainted or quarantined, or whose driver is too old.
+fn usable(demand: &Demand, member: &Member, nodes: NodeSet) -> Result<NodeSet, Rejected> {
+    let status = &member.cluster().status;
+    let untainted = without_tainted(demand, &status.node_labels, nodes, status.nodes.free.len() as u32)?;
+    without_excluded(demand, member, untainted)
 }
 
 /// Removes the Nodes that a burst pool is still adding or already removing.

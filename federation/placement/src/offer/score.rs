@@ -1,6 +1,6 @@
 //! Ranks feasible placements. Fields are in order of priority, with the member's name as the final tie-breaker.
 
-use muster_model::{MemberName, MicroUsd, PriceClass};
+use muster_model::{MemberName, MicroUsd, PriceClass, TimeMs};
 
 /// The rank of a placement before its Nodes are examined. Lower is better.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,6 +35,8 @@ pub struct Crowding {
 pub struct Score {
     /// The part of the rank that is independent of Nodes.
     pub rank: Rank,
+    /// The newest fault of the chosen Nodes.
+    pub last_fault: TimeMs,
     /// The value that the chosen Nodes lose for typical jobs.
     pub lost: u64,
     /// Thousandths of GPUs, then of CPU, that stay free on the chosen Nodes.

@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::sync::Arc;
 
-use muster_model::{GpuModel, JobSpec, Nodes, PodClaim, Resources};
+use muster_model::{GpuModel, JobSpec, Nodes, PodClaim, Resources, TimeMs};
 
 use super::packer::{Packer, Share};
 use super::room::Room;
@@ -27,6 +27,8 @@ pub struct Gang<'a> {
     pub only: Option<&'a BTreeSet<u32>>,
     /// The part of these Nodes that each pod set may use; empty if all sets may use all of them.
     pub by_set: &'a [Arc<BTreeSet<u32>>],
+    /// The Nodes on which the job has failed. It takes them last.
+    pub failed_on: Option<&'a BTreeSet<u32>>,
 }
 
 /// The placement of all pods of a gang.
@@ -40,6 +42,8 @@ pub struct Fit {
     pub left_in_pieces: (u64, u64),
     /// The member's utilization before this fit, in millionths.
     pub taken: u32,
+    /// The newest fault of the chosen Nodes; see [`Packer::fault_for`].
+    pub last_fault: TimeMs,
 }
 
 /// Fits all pods of a job into free capacity, with one element of `requests` per pod set. Returns claims sorted by pod
@@ -52,7 +56,7 @@ pub fn fit(
 ) -> Option<Vec<PodClaim>> {
     let mut packer = Packer::new(nodes, &Typical::default());
     packer
-        .fit(Gang { spec, model, requests, only: None, by_set: &[] }, &BTreeSet::new())
+        .fit(Gang { spec, model, requests, only: None, by_set: &[], failed_on: None }, &BTreeSet::new())
         .map(|fit| fit.claims)
 }
 
@@ -79,13 +83,29 @@ impl Fit {
             left.fold((0, 0), |(gpu, cpu), left| (gpu + left.gpu_milli, cpu + left.cpu_milli));
         let mut claims: Vec<PodClaim> = placed.into_iter().map(|(claim, _)| claim).collect();
         claims.sort();
-        Fit { claims, lost, left_in_pieces, taken }
+        Fit { claims, lost, left_in_pieces, taken, last_fault: TimeMs(0) }
     }
 }
 
 impl Packer {
     /// Finds Nodes outside `blocked` for all pods of a gang, without claiming them.
     pub fn fit(&mut self, gang: Gang<'_>, blocked: &BTreeSet<u32>) -> Option<Fit> {
+        let fit = self.pack(gang, blocked)?;
+        let last_fault =
+            fit.claims.iter().map(|claim| self.fault_for(gang, claim.node)).max().unwrap_or_default();
+        Some(Fit { last_fault, ..fit })
+    }
+
+    /// Returns the time that ranks a Node for a gang. The gang's own failure there is newer than any fault.
+    pub fn fault_for(&self, gang: Gang<'_>, node: u32) -> TimeMs {
+        if gang.failed_on.is_some_and(|nodes| nodes.contains(&node)) {
+            TimeMs(u64::MAX)
+        } else {
+            self.last_fault(node)
+        }
+    }
+
+    fn pack(&mut self, gang: Gang<'_>, blocked: &BTreeSet<u32>) -> Option<Fit> {
         let taken = self.taken(gang.requests.iter().any(|request| request.gpu_milli > 0));
         if let ([_], [request]) = (gang.spec.pod_sets.as_slice(), gang.requests) {
             let placed = self.fit_set(gang, 0, blocked)?;
@@ -96,6 +116,17 @@ impl Packer {
             let left: Vec<Resources> = placed.iter().filter_map(left).collect();
             return Some(Fit::of(placed, left.into_iter(), taken));
         }
+        // The order of Nodes can decide whether several sets fit, and a fault must not keep a job waiting.
+        self.pack_sets(gang, blocked, taken).or_else(|| {
+            let faults = std::mem::take(&mut self.faults);
+            let was_ranked = !faults.is_empty() || gang.failed_on.is_some();
+            let fit = was_ranked.then(|| self.pack_sets(Gang { failed_on: None, ..gang }, blocked, taken));
+            self.faults = faults;
+            fit?
+        })
+    }
+
+    fn pack_sets(&mut self, gang: Gang<'_>, blocked: &BTreeSet<u32>, taken: u32) -> Option<Fit> {
         let mut before = BTreeMap::new();
         let placed = self.fit_sets(gang, blocked, &mut before);
         let left: Vec<Resources> = before.keys().filter_map(|node| Some(self.room(*node)?.free())).collect();
@@ -156,15 +187,15 @@ impl Packer {
         let count = gang.spec.pod_sets[set].count;
         let (ask, only) = gang.of_set(set)?;
         let claim = |node, pods| PodClaim { pod_set: set as u16, node, pods };
-        if count == 1 {
+        if count == 1 && gang.failed_on.is_none() {
             let node = self.best_among(&ask, only, blocked)?;
             return Some(vec![(claim(node, 1), self.cost(node, Share { request, pods: 1 })?)]);
         }
         let mut left = count;
         let mut claims = Vec::new();
-        let mut candidates = self.candidates(&ask, count, only, blocked);
+        let mut candidates = self.candidates(gang, &ask, count, only, blocked);
         while left > 0 {
-            let Some(Reverse((_, _, node))) = candidates.pop() else {
+            let Some(Reverse((.., node))) = candidates.pop() else {
                 let keeps_part = muster_model::mutant!(partial_gang_kept) && !claims.is_empty();
                 return keeps_part.then_some(claims);
             };
@@ -175,14 +206,15 @@ impl Packer {
         Some(claims)
     }
 
-    /// Returns the Nodes with room for a pod, ordered by value lost per pod when filled, then fullest first.
+    /// Returns the Nodes with room for a pod, ordered by their last fault, then by value lost per pod when filled, then fullest first.
     fn candidates(
         &mut self,
+        gang: Gang<'_>,
         ask: &Ask,
         count: u32,
         only: Option<&BTreeSet<u32>>,
         blocked: &BTreeSet<u32>,
-    ) -> BinaryHeap<Reverse<(u64, Resources, u32)>> {
+    ) -> BinaryHeap<Reverse<(TimeMs, u64, Resources, u32)>> {
         let nodes: Box<dyn Iterator<Item = u32>> = match only {
             None => Box::new(0..self.len() as u32),
             Some(only) => Box::new(only.iter().copied()),
@@ -207,7 +239,7 @@ impl Packer {
             };
             last = Some((node, cost));
             let free = self.room(node).map(Room::free).unwrap_or_default();
-            found.push(Reverse((cost, free, node)));
+            found.push(Reverse((self.fault_for(gang, node), cost, free, node)));
         }
         found
     }

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use muster_model::{GpuModel, NodeShape, Nodes, Resources};
+use muster_model::{GpuModel, NodeHealth, NodeShape, Nodes, Resources, TimeMs};
 
 use super::room::{Fraction, Room};
 use super::typical::{Ask, Kinds, Typical};
@@ -33,6 +33,8 @@ pub struct Packer {
     changed_at: Vec<usize>,
     asks: BTreeMap<Ask, usize>,
     costs: Vec<Costs>,
+    /// The time of each Node's last fault. Empty if no Node has had one.
+    pub(super) faults: Vec<TimeMs>,
 }
 
 /// A Node shape's GPU model and the typical pods that can use it.
@@ -82,7 +84,25 @@ impl Packer {
             changed_at: vec![0; nodes.free.len()],
             asks: BTreeMap::new(),
             costs: Vec::new(),
+            faults: Vec::new(),
         }
+    }
+
+    /// Ranks the Nodes by the age of their last fault, before their cost.
+    #[must_use]
+    pub fn with_faults(mut self, health: &NodeHealth) -> Packer {
+        for (node, record) in health.present().filter(|_| !muster_model::mutant!(faults_do_not_rank_nodes)) {
+            if let Some(at) = record.last_fault().filter(|_| (node as usize) < self.rooms.len()) {
+                self.faults.resize(self.rooms.len(), TimeMs(0));
+                self.faults[node as usize] = at;
+            }
+        }
+        self
+    }
+
+    /// Returns the time of a Node's last fault, or 0.
+    pub(crate) fn last_fault(&self, node: u32) -> TimeMs {
+        self.faults.get(node as usize).copied().unwrap_or_default()
     }
 
     /// How many Nodes there are.
@@ -100,7 +120,7 @@ impl Packer {
         self.rooms.get(node as usize)
     }
 
-    /// Returns the cheapest Node for one pod outside `blocked`. Ties go to the fullest Node, then the first.
+    /// Returns the Node outside `blocked` with the oldest fault, and of those the cheapest. Ties go to the fullest Node, then the first.
     pub fn best(&mut self, ask: &Ask, blocked: &BTreeSet<u32>) -> Option<u32> {
         self.best_among(ask, None, blocked)
     }
@@ -122,13 +142,19 @@ impl Packer {
 
     fn cheapest(&self, costs: impl Iterator<Item = (usize, u64)>, blocked: &BTreeSet<u32>) -> Option<u32> {
         let left = |node: usize| (self.rooms[node].cpu_milli, self.rooms[node].memory_bytes);
-        let (mut least, mut best) = (NO_ROOM, None);
+        let mut least = (TimeMs(u64::MAX), NO_ROOM);
+        let mut best = None;
         for (node, cost) in costs {
-            if cost > least || cost == NO_ROOM || (!blocked.is_empty() && blocked.contains(&(node as u32))) {
+            if cost == NO_ROOM {
                 continue;
             }
-            if cost < least || best.is_some_and(|best| left(node) < left(best)) {
-                (least, best) = (cost, Some(node));
+            let rank = (self.last_fault(node as u32), cost);
+            if rank > least || (!blocked.is_empty() && blocked.contains(&(node as u32))) {
+                continue;
+            }
+            if rank < least || best.is_some_and(|best| left(node) < left(best)) {
+                least = rank;
+                best = Some(node);
             }
         }
         best.map(|node| node as u32)

@@ -4,6 +4,7 @@ pub mod basis;
 pub mod claim;
 pub mod data;
 pub mod deadline;
+pub mod nodes;
 pub mod other_job;
 pub mod queue;
 pub mod rejected;

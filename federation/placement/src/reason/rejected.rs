@@ -8,8 +8,8 @@ pub use self::fix::Terms;
 use std::sync::Arc;
 
 use muster_model::{
-    Budget, DurationMs, GpuModel, Location, MemberName, MicroUsd, PriceClass, QuotaExcess, Requirement,
-    Resources, Taint, TimeMs,
+    Budget, CudaVersion, Driver, DurationMs, GpuModel, Location, MemberName, MicroUsd, PriceClass,
+    QuotaExcess, Requirement, Resources, Taint, TimeMs,
 };
 
 use super::claim::ClaimProblem;
@@ -219,6 +219,17 @@ pub enum Rejected {
     },
     /// No suitable Node accepts pods now.
     NodesClosed,
+    /// The job needs some of the member's quarantined Nodes, whose number this is.
+    Quarantined(usize),
+    /// Some Nodes have no driver that is known to support the job's CUDA.
+    OldDriver {
+        /// The job's CUDA.
+        needed: CudaVersion,
+        /// The number of these Nodes.
+        nodes: usize,
+        /// Their drivers, as far as they are known, oldest first.
+        found: Vec<Driver>,
+    },
     /// The job would fit, but the room is reserved for a job that has waited longer.
     Reserved {
         /// The job that holds the reservation.
@@ -249,6 +260,7 @@ impl Rejected {
                 | Rejected::WaitsForSpot(_)
                 | Rejected::ZoneLost { .. }
                 | Rejected::NodesClosed
+                | Rejected::Quarantined(_)
                 | Rejected::NotReady(_)
                 | Rejected::Unreachable(_)
                 | Rejected::NoCopy { .. }
@@ -290,6 +302,7 @@ impl Rejected {
             | Rejected::SpotRequired(_)
             | Rejected::CannotFence(_)
             | Rejected::AgentTooOld(_)
+            | Rejected::OldDriver { .. }
             | Rejected::NoJobFiles(_)
             | Rejected::CheckpointDirInImage
             | Rejected::CannotReadData(_) => 7,
@@ -301,6 +314,7 @@ impl Rejected {
             Rejected::Cordoned
             | Rejected::Drained { .. }
             | Rejected::NodesClosed
+            | Rejected::Quarantined(_)
             | Rejected::NotReady(_)
             | Rejected::Unreachable(_)
             | Rejected::Data(_)

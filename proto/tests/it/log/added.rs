@@ -8,7 +8,9 @@ mod checkpoints;
 mod faults;
 mod game_days;
 mod gpu_use;
+mod health;
 mod lines;
+mod lines_13;
 mod outputs;
 mod quotas;
 mod transfers;
@@ -16,13 +18,18 @@ mod transfers;
 use std::sync::Arc;
 
 use expect_test::{Expect, expect};
-pub use lines::ADDED;
+
 use muster_model::*;
 use muster_proto::log::{decode_entry, decode_object, encode_entry, encode_object, level_of};
 
 use super::golden::hex_of;
 use super::samples::{at, meta, put, uid};
 use super::{burst_samples, samples};
+
+/// Returns each line that the schema has gained since level 12, such as `Job.priority = 122 sint32`, with its [`level`].
+pub fn added_lines() -> impl Iterator<Item = &'static (&'static str, u32)> {
+    lines_13::LINES.iter().chain(lines::LINES)
+}
 
 /// Checks the level and the bytes of the entry that creates an object with this spec.
 #[track_caller]

@@ -69,6 +69,7 @@ pub fn reports() -> Vec<AttemptReport> {
         waiting: None,
         closed: vec![],
         gpu_use: None,
+        faults: None,
     };
     states.into_iter().enumerate().map(report).collect()
 }

@@ -42,6 +42,8 @@ pub fn cluster() -> Cluster {
             file_support: muster_model::FileSupport::default(),
             notices: Notices::default(),
             game_day: Added::default(),
+            hardware: muster_model::Added::default(),
+            health: muster_model::Added::default(),
         },
     }
 }
@@ -140,4 +142,14 @@ pub fn shapes() -> Vec<NodeShape> {
             pods: muster_model::PodRoom::default(),
         },
     ]
+}
+
+pub fn judge_node() -> Command {
+    Command::JudgeNode(Box::new(JudgeNode {
+        member: MemberName::new("lab"),
+        node: "n1".into(),
+        ruling: NodeRuling::Quarantine,
+        reason: "fan".into(),
+        principal: Principal::new("ada"),
+    }))
 }

@@ -13,7 +13,7 @@ use muster_proto::log::{FEATURE_LEVEL, encode_entry, level_of};
 use proptest::prelude::*;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 
-use super::added::ADDED;
+use super::added::added_lines;
 use super::schema::CLOSED_SCHEMA;
 use super::{samples, strategies};
 
@@ -167,7 +167,7 @@ fn each_later_level_has_one_feature() {
 /// This also covers the fields that only snapshots have.
 #[test]
 fn each_new_field_names_a_later_level() {
-    for (line, level) in ADDED {
+    for (line, level) in added_lines() {
         assert!(*level > LAST_CLOSED && *level <= FEATURE_LEVEL, "{line}: level {level} is not a new one");
     }
 }

@@ -12,6 +12,7 @@ pub fn command_name(command: &Command) -> &'static str {
         Command::ReportAttempts { .. } => "report-attempts",
         Command::FenceAttempts { .. } => "fence-attempts",
         Command::Join(_) => "join",
+        Command::JudgeNode(_) => "judge-node",
         Command::ChangeCapacity(_) => "change-capacity",
         Command::ChangeNodes(_) => "change-nodes",
         Command::SetReady { .. } => "set-ready",

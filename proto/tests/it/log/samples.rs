@@ -70,6 +70,7 @@ fn adopt() -> Adopt {
         capabilities: muster_model::Added::default(),
         file_support: muster_model::FileSupport::default(),
         notices: muster_model::Notices::default(),
+        hardware: muster_model::Added::default(),
     };
     Adopt { capacity, held: vec![held] }
 }
@@ -81,7 +82,7 @@ pub fn entries() -> Vec<(String, Entry)> {
         .chain(burst_samples::commands())
         .chain(chaos_samples::commands())
         .chain(gpu_use_samples::commands())
-        .chain([super::model_samples::command()])
+        .chain([super::model_samples::command(), super::cluster_samples::judge_node()])
         .chain(quota_samples::commands());
     let mut all: Vec<_> = all.map(|c| (command_name(&c).to_owned(), c)).collect();
     for spec in specs().into_iter().chain(quota_samples::specs()).chain(gpu_use_samples::specs()) {
@@ -217,6 +218,7 @@ fn commands() -> Vec<Command> {
             capabilities: muster_model::Added::default(),
             file_support: muster_model::FileSupport::default(),
             notices: muster_model::Notices::default(),
+            hardware: muster_model::Added::default(),
         }),
         Command::ChangeNodes(NodesChange {
             member: member.clone(),

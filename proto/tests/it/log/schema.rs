@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::added::ADDED;
+use super::added::added_lines;
 use super::samples;
 
 /// The schema of the last release. The file never changes.
@@ -26,8 +26,8 @@ fn numbers_and_types_are_as_they_always_were() {
     for line in CLOSED_SCHEMA.lines() {
         assert!(lines.remove(line), "released, and not in the schema any more: {line}");
     }
-    let listed: BTreeSet<&str> = ADDED.iter().map(|(line, _)| *line).collect();
-    assert_eq!(lines, listed, "list each new line of the schema in ADDED in added/lines.rs, with its level");
+    let listed: BTreeSet<&str> = added_lines().map(|(line, _)| *line).collect();
+    assert_eq!(lines, listed, "list each new line of the schema in added/lines.rs, with its level");
 }
 
 #[test]

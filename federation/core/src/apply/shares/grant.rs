@@ -122,6 +122,9 @@ impl Step<'_> {
         let share = Job {
             start_time: job.start_time,
             priority: job.priority,
+            faults: job.faults.as_ref().map(|faults| {
+                Arc::new(muster_model::JobFaults { counts: faults.counts, ..Default::default() })
+            }),
             workload: job.workload.as_ref().map(|it| {
                 Box::new(Workload { queue: Arc::clone(&it.queue), since: it.since, ..Workload::default() })
             }),

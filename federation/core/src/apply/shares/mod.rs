@@ -119,6 +119,7 @@ impl Step<'_> {
         if let Some(member) = started {
             self.note(&object, "Started", &format!("Running on {member}"), EventSeverity::Normal);
         }
+        self.learn_from_end(&object);
         if let Some(Job { phase: JobPhase::Finished(finish), spread: Some(spread), .. }) = object.job() {
             match &finish.failure {
                 Some(why) => self.note(

@@ -297,6 +297,7 @@ fn first_report(holder: &Object, since: TimeMs) -> AttemptReport {
         waiting: None,
         closed: Vec::new(),
         gpu_use: None,
+        faults: None,
     }
 }
 

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use muster_model::{Assignment, Charge, MemberName, MicroUsd, PodClaim, Resources};
+use muster_model::{Assignment, Charge, MemberName, MicroUsd, Resources};
 use muster_quota::{Accounts, Choice, Mode, Needs, Request, Usage};
 
+use crate::cycle::sizes::largest;
 use crate::cycle::spread::Spreading;
-use crate::cycle::{Candidate, Cycle, Precedence, Priced};
+use crate::cycle::{Candidate, Cycle, Found, Precedence, Priced};
 use crate::known::member::takes_jobs;
 use crate::known::member_changes::each_most;
 use crate::offer::feasible::resolve;
@@ -23,13 +24,6 @@ pub struct Placing<'r, 'a> {
     pub accounts: &'r Accounts,
     /// The quota that earlier jobs keep from this one.
     pub claims: &'r [Request],
-}
-
-/// A place with quota and room.
-pub struct Found {
-    priced: Priced,
-    index: usize,
-    claims: Vec<PodClaim>,
 }
 
 impl<'a> Cycle<'a> {
@@ -74,6 +68,13 @@ impl<'a> Placing<'_, 'a> {
                 self.with_room(choice).map(|found| found.priced.places[found.index].rank.clone()).ok_or(())
             });
         }
+        if self.job.spec.rules.sizes.is_some() {
+            viable.sort_by_cached_key(|choice| {
+                std::cmp::Reverse(
+                    self.largest_place(choice).map(|found| found.priced.demand.spec.completion.parallelism),
+                )
+            });
+        }
         for alike in
             viable.chunk_by(|one, other| one.mode.max(other.mode) == Mode::Fits && !rules.preempts_at_once)
         {
@@ -90,7 +91,7 @@ impl<'a> Placing<'_, 'a> {
     }
 
     /// Finds the best place at which the job, or one pod of an elastic job, can start now.
-    pub fn with_room(&mut self, choice: &Choice) -> Option<Found> {
+    pub(super) fn with_room(&mut self, choice: &Choice) -> Option<Found> {
         let members = self.cycle.members_with_room(&self.job);
         members.first()?;
         let mut priced = self.price(choice, members)?;
@@ -100,6 +101,23 @@ impl<'a> Placing<'_, 'a> {
         let precedence = self.precedence();
         let (index, claims) = self.cycle.choose(&priced, &precedence)?;
         Some(Found { priced, index, claims })
+    }
+
+    /// Returns the place for the most pods of a gang that have free quota and room, if those are more than its fewest.
+    fn largest_place(&mut self, choice: &Choice) -> Option<Found> {
+        largest(self.job.spec, |sized| {
+            let job = Application { spec: sized, ..self.job };
+            let spec = within_flavors(job.view, sized, &choice.flavors);
+            let members = self.cycle.members_with_room(&job);
+            let mut priced = self.cycle.price_at(&job.position.job.namespace, &spec, members).ok()?;
+            priced.places.retain(|place| {
+                let needs = job.needs(&place.offer.gpus.requests, None, place.offer.quote.hourly);
+                let request = self.charge(choice, &needs).and_then(|charge| job.queue.request(&charge));
+                request.is_some_and(|request| self.is_free(&request))
+            });
+            let precedence = self.precedence();
+            self.cycle.near_place(priced, &precedence)
+        })
     }
 
     pub(super) fn price(&self, choice: &Choice, members: Vec<&'a MemberName>) -> Option<Priced> {
@@ -161,7 +179,8 @@ impl<'a> Placing<'_, 'a> {
             if self.cycle.hold_for_data(key, &priced.demand, &priced.places[index]) {
                 return None;
             }
-            let assignment = self.cycle.assign(&priced, index, claims);
+            let found = self.largest_place(choice).unwrap_or(Found { priced, index, claims });
+            let assignment = self.cycle.assign(&found.priced, found.index, found.claims);
             return Some(vec![self.charged(choice, assignment)?]);
         };
         // Full members count when a further one is weighed. Each remaining place has quota for all pods, so any mix has too.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use muster_model::{Assignment, Nodes, Object, PodClaim};
+use muster_model::{Assignment, NodeHealth, Nodes, Object, PodClaim};
 use muster_quota::{Capacity, Choice, Pods, Request, Victim};
 
 use super::place::Placing;
@@ -25,6 +25,7 @@ struct Site<'p> {
     gang: Gang<'p>,
     request: Request,
     nodes: Nodes,
+    health: NodeHealth,
     blocked: BTreeSet<u32>,
 }
 
@@ -110,6 +111,7 @@ impl Placing<'_, '_> {
             place,
             gang: gang(&priced.demand, &place.offer),
             request: self.request(choice, place)?,
+            health: cycle.view.member(member)?.cluster().status.health.0.clone(),
             nodes,
             blocked,
         })
@@ -156,7 +158,8 @@ impl Site<'_> {
             .iter()
             .filter(|victim| self.hosts(victim))
             .for_each(|victim| give(&mut nodes, &victim.attempt().assignment));
-        Packer::new(&nodes, &Typical::default()).fit(self.gang, &self.blocked).map(|fit| fit.claims)
+        let mut packer = Packer::new(&nodes, &Typical::default()).with_faults(&self.health);
+        packer.fit(self.gang, &self.blocked).map(|fit| fit.claims)
     }
 
     /// Returns the Nodes on which the job first fits as the candidates end in their order.

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use muster_model::{DurationMs, GpuModel, PriceClass, Requirement, Resources};
+use muster_model::{CudaVersion, Driver, DurationMs, GpuModel, PriceClass, Requirement, Resources};
 
 use super::Rejected;
 use crate::reason::basis::class_text;
@@ -91,6 +91,8 @@ impl fmt::Display for Rejected {
             Rejected::Claim(problem) => write!(f, "{problem}"),
             Rejected::Drained { .. } => f.write_str("is drained"),
             Rejected::Cordoned => f.write_str("is cordoned"),
+            Rejected::Quarantined(nodes) => write!(f, "has {} in quarantine", count(*nodes as u64, "Node")),
+            Rejected::OldDriver { needed, nodes, found } => old_driver(f, *needed, *nodes, found),
             Rejected::NodesClosed => f.write_str("none of its Nodes that would do takes pods now"),
             Rejected::NotReady(None) => f.write_str("is not ready: its agent has not been in contact"),
             Rejected::NotReady(Some(since)) => write!(f, "is not ready: out of contact since {since}"),
@@ -199,4 +201,18 @@ fn node_too_small(
 
 pub(super) fn either(choices: &[impl ToString]) -> String {
     choices.iter().map(ToString::to_string).collect::<Vec<_>>().join(" or ")
+}
+
+fn old_driver(
+    f: &mut fmt::Formatter<'_>,
+    needed: CudaVersion,
+    nodes: usize,
+    found: &[Driver],
+) -> fmt::Result {
+    let nodes = count(nodes as u64, "Node");
+    if found.is_empty() {
+        return write!(f, "reports no driver for {nodes}, and the job needs CUDA {needed}");
+    }
+    let drivers: Vec<String> = found.iter().map(Driver::to_string).collect();
+    write!(f, "has {nodes} with a driver too old for CUDA {needed}: {}", drivers.join(", "))
 }

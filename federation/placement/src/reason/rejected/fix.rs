@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use muster_model::{Location, MemberName, PendingReason, PriceClass, Requirement};
+use muster_model::{CudaVersion, Driver, Location, MemberName, PendingReason, PriceClass, Requirement};
 use muster_quota::Obstacle;
 
 use super::Rejected;
@@ -144,6 +144,8 @@ impl Rejected {
             Rejected::WaitsForSpot(_) => "wait, or set spec.spot to never to start now".to_owned(),
             Rejected::ZoneLost { until, .. } => format!("wait until {until}"),
             Rejected::Cordoned => "wait, or uncordon it".to_owned(),
+            Rejected::Quarantined(_) => "wait, or see the evidence in `muster node health`".to_owned(),
+            Rejected::OldDriver { found, .. } => newer_driver(found),
             Rejected::NodesClosed => "wait, or see what `kubectl get nodes` says of them".to_owned(),
             Rejected::NotReady(_) => "wait, or look why its agent is out of contact".to_owned(),
             Rejected::Unreachable(_) => "wait, or see the error in `muster describe cluster`".to_owned(),
@@ -180,4 +182,14 @@ fn label_cluster(requirement: &impl std::fmt::Display, field: &str) -> String {
 
 fn region(place: &Location) -> String {
     format!("{}/{}", place.provider, place.region)
+}
+
+fn newer_driver(found: &[Driver]) -> String {
+    match found.last() {
+        Some(newest) => format!("upgrade the driver, or use a build for CUDA {}", newest.cuda),
+        None => format!(
+            "label its Nodes or the cluster with {}, as GPU feature discovery does",
+            CudaVersion::LABEL
+        ),
+    }
 }

@@ -49,6 +49,7 @@ fn use_in_a_report() {
         waiting: None,
         closed: Vec::new(),
         gpu_use: Some(totals()),
+        faults: None,
     };
     let command = Command::ReportAttempts {
         member: MemberName::new("a"),

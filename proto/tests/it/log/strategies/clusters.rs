@@ -36,40 +36,53 @@ pub fn cluster() -> Of<Cluster> {
         super::trees::file_support(),
         any::<u64>().prop_map(muster_model::Capabilities),
     );
-    let status = (contact, has, stands, deadlines, troubles, any::<u32>(), text()).prop_map(
-        |(contact, has, stands, deadlines, troubles, agent_level, game_day)| {
-            let (trouble, data_refusal, notices, file_support, capabilities) = troubles;
-            let (joined_at, certificates_from, ready, incarnation, agent_version) = contact;
-            let (nodes, overcommitted, gpu_source, can_fence, fence_refusal) = has;
-            let ((draining, open_groups), drains, clock_drift, awaited, node_labels) = stands;
-            ClusterStatus {
-                joined_at,
-                certificates_from,
-                ready,
-                incarnation,
-                nodes,
-                overcommitted,
-                agent_version,
-                agent_level: AgentLevel(agent_level),
-                gpu_source,
-                can_fence,
-                fence_refusal,
-                draining,
-                open_groups,
-                drains,
-                clock_drift,
-                awaited: Awaited(awaited),
-                node_labels,
-                drain_deadlines: deadlines,
-                trouble,
-                data_refusal,
-                file_support,
-                capabilities: Added(capabilities),
-                notices,
-                game_day: Added(game_day),
-            }
-        },
-    );
+    let status = (
+        contact,
+        has,
+        stands,
+        deadlines,
+        troubles,
+        any::<u32>(),
+        text(),
+        super::health::hardware(),
+        super::health::records(),
+    )
+        .prop_map(
+            |(contact, has, stands, deadlines, troubles, agent_level, game_day, hardware, health)| {
+                let (trouble, data_refusal, notices, file_support, capabilities) = troubles;
+                let (joined_at, certificates_from, ready, incarnation, agent_version) = contact;
+                let (nodes, overcommitted, gpu_source, can_fence, fence_refusal) = has;
+                let ((draining, open_groups), drains, clock_drift, awaited, node_labels) = stands;
+                ClusterStatus {
+                    joined_at,
+                    certificates_from,
+                    ready,
+                    incarnation,
+                    nodes,
+                    overcommitted,
+                    agent_version,
+                    agent_level: AgentLevel(agent_level),
+                    gpu_source,
+                    can_fence,
+                    fence_refusal,
+                    draining,
+                    open_groups,
+                    drains,
+                    clock_drift,
+                    awaited: Awaited(awaited),
+                    node_labels,
+                    drain_deadlines: deadlines,
+                    trouble,
+                    data_refusal,
+                    file_support,
+                    capabilities: Added(capabilities),
+                    notices,
+                    game_day: Added(game_day),
+                    hardware,
+                    health: Added(health),
+                }
+            },
+        );
     each!(Cluster { spec: cluster_spec(), status: status })
 }
 

@@ -28,6 +28,7 @@ pub fn command() -> Of<Command> {
         super::quota::command(),
         super::gpu_use::command(put()),
         super::registry::command(),
+        super::health::command(),
         super::billing::reprice().prop_map(Command::Reprice),
         super::trees::command().prop_map(|command| Command::Tree(Box::new(command))),
         (any::<u64>(), key(), key(), delete()).prop_map(|(revision, present, absent, delete)| {
@@ -169,6 +170,7 @@ pub fn capacity_change() -> Of<CapacityChange> {
         capabilities: prop_oneof![Just(0), any::<u64>()]
             .prop_map(|bits| muster_model::Added(muster_model::Capabilities(bits))),
         notices: super::clusters::notices(),
+        hardware: super::health::hardware(),
     })
 }
 

@@ -111,6 +111,8 @@ fn rules() -> Of<JobRules> {
         files: option::of(super::trees::job_files().prop_map(Arc::new)),
         serving: option::of(serving().prop_map(Arc::new)),
         models: vec(super::registry::model_use(), 0..3),
+        hang_timeout: option::of(duration()),
+        sizes: option::of(each!(GangSizes { min: any::<u32>(), max: any::<u32>() })),
     })
 }
 
@@ -185,6 +187,7 @@ pub fn placement() -> Of<PlacementSpec> {
         spread: option::of(one_of![SpreadOver::Clusters, SpreadOver::Cluster]),
         expected_duration: option::of(duration()),
         restart_time: option::of(duration()),
+        cuda: option::of(any::<u32>().prop_map(CudaVersion)),
         deadline: option::of(time()),
         checkpoint: option::of(checkpoint()),
         partition_policy: option::of(partition_policy()),
@@ -259,6 +262,7 @@ pub fn job() -> Of<Job> {
         saved_work: option::of(duration()),
         arrival: any::<u64>().prop_map(|revision| Added(Revision(revision))),
         missing_outputs: vec(super::trees::missing_outputs(), 0..2),
+        faults: option::of(super::health::job_faults().prop_map(Arc::new)),
         checkpoints: option::of(super::checkpoints::record().prop_map(std::sync::Arc::new)),
         idle: option::of(super::gpu_use::idle_state().prop_map(Box::new)),
         workload: option::of(super::quota::workload(reservation).prop_map(Box::new)),
@@ -326,6 +330,8 @@ pub fn attempt() -> Of<Attempt> {
         meter: option::of(super::billing::meter().prop_map(Box::new)),
         rented: vec(super::billing::rented_gpus(), 0..2),
         progress: option::of(super::checkpoints::progress()),
+        recorded_faults: any::<u32>(),
+        quarantined: vec(any::<u32>(), 0..3),
     })
 }
 
@@ -375,5 +381,6 @@ pub fn attempt_report() -> Of<AttemptReport> {
         waiting: waiting(),
         closed: vec(claim(), 0..3),
         gpu_use: super::gpu_use::totals(),
+        faults: option::of(super::health::attempt_faults().prop_map(Arc::new)),
     })
 }

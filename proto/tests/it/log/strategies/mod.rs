@@ -30,6 +30,7 @@ mod commands;
 mod data;
 mod game_days;
 mod gpu_use;
+mod health;
 mod jobs;
 mod objects;
 mod quota;

@@ -1,0 +1,108 @@
+//! Counts the failures that members report, and infers evidence against Nodes from them (decision 0128).
+
+use std::sync::Arc;
+
+use muster_model::{
+    Assignment, AttemptFaults, CHECK_NAMESPACE, Evidence, FaultKind, Hang, JobFaults, JobPhase, Key,
+    MemberName, NodeName, NodeRecord, Object, PodFault, PodFaultKind, PriceClass, Uid,
+};
+
+use super::Step;
+
+/// The different jobs that must fail on a Node in a row to make it suspect.
+const STREAK: u32 = 3;
+
+impl Step<'_> {
+    /// Records the failures that are new in a report on a job or share.
+    pub(super) fn take_faults(&mut self, holder: &Object, reported: &AttemptFaults) {
+        let Some(attempt) = holder.attempt().filter(|_| *holder.key.namespace != *CHECK_NAMESPACE) else {
+            return;
+        };
+        let new = reported.after(attempt.recorded_faults);
+        let Some(job) = self.state.load(&holder.job_key()).filter(|_| !new.is_empty()) else { return };
+        let mut faults = job.job().and_then(|job| job.faults.as_deref()).cloned().unwrap_or_default();
+        for fault in new {
+            faults.counts.hardware += u32::from(fault.kind == PodFaultKind::Hardware);
+            faults.counts.hangs += u32::from(fault.kind == PodFaultKind::Hang);
+            self.suspect(&job, &attempt.assignment.member, *fault, &mut faults);
+        }
+        if !reported.ranks.is_empty() {
+            faults.last_hang = Some(Hang { at: self.time, ranks: reported.ranks.clone() });
+        }
+        self.change_job(&job, |job| job.faults = Some(Arc::new(faults)));
+        self.change_job(holder, |job| {
+            if let Some(attempt) = &mut job.attempt {
+                attempt.recorded_faults = reported.count;
+            }
+        });
+    }
+
+    /// Adds one failure to the record of its Node.
+    fn suspect(&mut self, job: &Object, member: &MemberName, fault: PodFault, faults: &mut JobFaults) {
+        let Some(mut record) = fault.node.and_then(|node| self.record_at(member, node)) else { return };
+        let evidence = match fault.kind {
+            PodFaultKind::Lost if self.is_spot_member(member) => return,
+            PodFaultKind::Lost => Some((Evidence::Lost, "it was lost with a running pod")),
+            PodFaultKind::Hang => Some((Evidence::Hang, "its rank alone was idle in a hung job")),
+            PodFaultKind::Injected if !self.has_bad_node(member) => return,
+            PodFaultKind::Injected => Some((Evidence::Injected, "the fault bad-node killed a pod")),
+            // A program that has crashed before says nothing about its next Node.
+            PodFaultKind::Crash if faults.first_crash.is_none() => {
+                faults.first_crash =
+                    Some(NodeName { member: member.clone(), node: Arc::clone(&record.name) });
+                record.in_a_row = (record.in_a_row + 1) % STREAK;
+                (record.in_a_row == 0)
+                    .then_some((Evidence::Streak, "three different jobs failed there in a row"))
+            }
+            PodFaultKind::Crash | PodFaultKind::Hardware => None,
+        };
+        record.add_failed_job(job.meta.uid);
+        if let Some((kind, message)) = evidence {
+            record.add(self.node_fault(kind, message, Some(&job.key)));
+        }
+        self.store_record(member, record);
+    }
+
+    /// A spot machine that vanishes was most likely taken back.
+    fn is_spot_member(&self, member: &MemberName) -> bool {
+        let cluster = self.state.get(&Key::cluster(member.as_str())).and_then(|object| object.cluster());
+        cluster.is_some_and(|cluster| cluster.spec.price_class == PriceClass::Spot)
+    }
+
+    fn has_bad_node(&self, member: &MemberName) -> bool {
+        let mut open = self.state.open_faults().filter_map(|object| object.fault());
+        open.any(|fault| fault.spec.kind == FaultKind::BadNode && fault.spec.target.member() == Some(member))
+    }
+
+    /// Clears a job's failures, and the streak, on the Nodes where its attempt has succeeded.
+    pub(super) fn credit_nodes(&mut self, job: Uid, assignment: &Assignment) {
+        let Some(status) = self.status_of(&assignment.member) else { return };
+        let blamed =
+            status.health.present().filter(|(_, it)| it.in_a_row > 0 || it.failed_jobs.contains(&job));
+        let used = blamed.filter(|(node, _)| assignment.claims.iter().any(|claim| claim.node == *node));
+        let records: Vec<NodeRecord> = used.map(|(_, record)| record.clone()).collect();
+        for mut record in records {
+            record.in_a_row = 0;
+            record.failed_jobs.retain(|failed| *failed != job);
+            self.store_record(&assignment.member, record);
+        }
+    }
+
+    /// Takes what a job's end proves about a Node, if the job has just finished.
+    pub(super) fn learn_from_end(&mut self, object: &Object) {
+        let Some(job) = object.job() else { return };
+        let JobPhase::Finished(finish) = &job.phase else { return };
+        if *object.key.namespace == *CHECK_NAMESPACE {
+            return self.take_check(&object.key, finish);
+        }
+        let first = job.faults.as_ref().and_then(|faults| faults.first_crash.as_ref());
+        let Some(NodeName { member, node }) = first.filter(|_| finish.failure.is_none()) else { return };
+        let record = self.status_of(member).and_then(|status| status.health.get(node));
+        let Some(mut record) = record.filter(|it| it.failed_jobs.contains(&object.meta.uid)).cloned() else {
+            return;
+        };
+        let message = "a job failed first there, and then succeeded elsewhere";
+        record.add(self.node_fault(Evidence::Retry, message, Some(&object.key)));
+        self.store_record(member, record);
+    }
+}

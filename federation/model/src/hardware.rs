@@ -1,0 +1,123 @@
+//! A member's GPU drivers, and the signals of its broken hardware.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use crate::{Cluster, IndexSet, TimeMs};
+
+/// The labels of GPU feature discovery. Versions before 0.15 set only those of the second list.
+const CUDA_LABELS: [&[&str]; 2] =
+    [&[CudaVersion::LABEL], &["nvidia.com/cuda.runtime.major", "nvidia.com/cuda.runtime.minor"]];
+const DRIVER_LABELS: [&[&str]; 2] = [
+    &["nvidia.com/cuda.driver-version.full"],
+    &["nvidia.com/cuda.driver.major", "nvidia.com/cuda.driver.minor", "nvidia.com/cuda.driver.rev"],
+];
+
+/// What an agent reports about its hardware.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Hardware {
+    /// The driver of a member that is one machine. Clusters have theirs in the labels of their Nodes.
+    pub driver: Option<Driver>,
+    /// The signals that the agent has seen and that may still hold.
+    pub signals: Vec<NodeSignal>,
+}
+
+/// An NVIDIA driver.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Driver {
+    /// The newest CUDA that it supports.
+    pub cuda: CudaVersion,
+    /// Its version, such as `550.54.15`; empty if it is unknown.
+    pub version: Arc<str>,
+}
+
+/// A version of CUDA as NVML counts it: 12040 is 12.4.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct CudaVersion(pub u32);
+
+/// A report of broken hardware.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct NodeSignal {
+    /// The Node's position.
+    pub node: u32,
+    /// One sentence.
+    pub message: Arc<str>,
+    /// When it was first seen, by the member's clock.
+    pub since: TimeMs,
+    /// Whether it was found at the first look. It is then no news if the Node's record has it.
+    pub may_be_old: bool,
+}
+
+impl NodeSignal {
+    /// The most signals in one report.
+    pub const MAX: usize = 1_024;
+    /// The longest message, in bytes.
+    pub const MESSAGE_MAX: usize = 300;
+}
+
+impl CudaVersion {
+    /// The label of a Node or member with the newest CUDA that its driver supports.
+    pub const LABEL: &str = "nvidia.com/cuda.runtime-version.full";
+
+    /// Parses `12`, `12.4` or `12.4.1`. Drivers do not differ by the third number.
+    pub fn parse(text: &str) -> Option<CudaVersion> {
+        let numbers: Vec<u32> = text.split('.').map(|part| part.parse().ok()).collect::<Option<_>>()?;
+        let (major, minor) = match numbers[..] {
+            [major] => (major, 0),
+            [major, minor] | [major, minor, _] => (major, minor),
+            _ => return None,
+        };
+        ((1..100).contains(&major) && minor < 100).then(|| CudaVersion(major * 1000 + minor * 10))
+    }
+}
+
+impl fmt::Display for CudaVersion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.0 / 1000, self.0 % 1000 / 10)
+    }
+}
+
+impl fmt::Display for Driver {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &*self.version {
+            "" => write!(f, "CUDA {}", self.cuda),
+            version => write!(f, "{version} (CUDA {})", self.cuda),
+        }
+    }
+}
+
+impl Cluster {
+    /// Returns the known drivers by the positions of their Nodes. O(Nodes)
+    pub fn drivers(&self) -> BTreeMap<u32, Driver> {
+        if let Some(driver) = &self.status.hardware.driver {
+            return (0..self.status.nodes.free.len() as u32).map(|node| (node, driver.clone())).collect();
+        }
+        let mut versions = self.versions(DRIVER_LABELS);
+        let mut drivers = BTreeMap::new();
+        for (node, text) in self.versions(CUDA_LABELS) {
+            let version = versions.remove(&node).unwrap_or_default().into();
+            drivers.extend(CudaVersion::parse(&text).map(|cuda| (node, Driver { cuda, version })));
+        }
+        drivers
+    }
+
+    /// Reads a version for each Node: from its label, else from its older labels, else from the member's label.
+    fn versions(&self, spellings: [&[&str]; 2]) -> BTreeMap<u32, String> {
+        let count = self.status.nodes.free.len() as u32;
+        let mut versions = BTreeMap::new();
+        if let Some(declared) = self.spec.labels.get(spellings[0][0]) {
+            versions.extend((0..count).map(|node| (node, declared.to_string())));
+        }
+        for keys in spellings.into_iter().rev() {
+            let mut parts = BTreeMap::<u32, Vec<&str>>::new();
+            for label in keys.iter().flat_map(|key| self.status.node_labels.of_key(key)) {
+                for node in IndexSet::parse(&label.nodes, count).iter() {
+                    parts.entry(node).or_default().push(&label.value);
+                }
+            }
+            versions.extend(parts.into_iter().map(|(node, parts)| (node, parts.join("."))));
+        }
+        versions
+    }
+}

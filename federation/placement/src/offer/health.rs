@@ -1,0 +1,60 @@
+//! Excludes the Nodes that are quarantined, or whose driver is too old.
+
+use std::collections::BTreeSet;
+
+use muster_model::{Capability, Cluster, CudaVersion};
+
+use super::affinity::NodeSet;
+use crate::known::member::Member;
+use crate::reason::rejected::Rejected;
+use crate::request::demand::Demand;
+
+/// Removes the excluded Nodes from `nodes`.
+pub fn without_excluded(demand: &Demand, member: &Member, mut nodes: NodeSet) -> Result<NodeSet, Rejected> {
+    let count = member.cluster().status.nodes.free.len() as u32;
+    for (excluded, reason) in exclusions(demand, member.cluster()) {
+        let left = &nodes.unwrap_or_else(|| (0..count).collect()) - &excluded;
+        if left.is_empty() {
+            return Err(reason);
+        }
+        nodes = Some(left);
+    }
+    Ok(nodes)
+}
+
+/// Fails if a Node with acceptable GPUs is excluded. That is the better reason for a job that finds no GPUs.
+pub fn check_excluded_gpus(demand: &Demand, member: &Member) -> Result<(), Rejected> {
+    let cluster = member.cluster();
+    for (excluded, reason) in exclusions(demand, cluster) {
+        let shapes = excluded.into_iter().filter_map(|node| cluster.status.nodes.shape(node));
+        let models: Vec<_> = shapes.filter_map(|shape| shape.gpu_model.clone()).collect();
+        if !demand.gpu_uses(&models, cluster.has(Capability::GpuVendors)).is_empty() {
+            return Err(reason);
+        }
+    }
+    Ok(())
+}
+
+/// Returns the sets of Nodes that a job may not use, each with its reason.
+pub fn exclusions(demand: &Demand, cluster: &Cluster) -> Vec<(BTreeSet<u32>, Rejected)> {
+    let mut all = Vec::from_iter(demand.options.cuda.and_then(|needed| old_drivers(cluster, needed)));
+    let quarantined = cluster.status.health.closed_to(&demand.namespace);
+    if !quarantined.is_empty() {
+        let reason = Rejected::Quarantined(quarantined.len());
+        all.push((quarantined, reason));
+    }
+    all
+}
+
+/// An unknown driver counts as too old. Nodes without GPUs need none.
+fn old_drivers(cluster: &Cluster, needed: CudaVersion) -> Option<(BTreeSet<u32>, Rejected)> {
+    let nodes = &cluster.status.nodes;
+    let drivers = cluster.drivers();
+    let with_gpus = (0..nodes.free.len() as u32)
+        .filter(|node| nodes.shape(*node).is_some_and(|it| it.gpu_model.is_some()));
+    let old: BTreeSet<u32> =
+        with_gpus.filter(|node| drivers.get(node).is_none_or(|it| it.cuda < needed)).collect();
+    let found: BTreeSet<_> = old.iter().filter_map(|node| drivers.get(node)).cloned().collect();
+    let reason = Rejected::OldDriver { needed, nodes: old.len(), found: Vec::from_iter(found) };
+    (!old.is_empty()).then_some((old, reason))
+}

@@ -1,0 +1,40 @@
+//! The faults of Nodes and jobs.
+
+use muster_model::{
+    AttemptFaults, CudaVersion, Driver, Evidence, FaultCounts, Hang, Hardware, JobFaults, JudgeNode,
+    NodeFault, NodeHealth, NodeName, NodeRecord, NodeRuling, NodeSignal, PodFault, PodFaultKind, RankState,
+};
+
+durable_enums! {
+    Evidence { Signal, Check, Administrator, Lost, Retry, Streak, Hang, Injected }
+    NodeRuling { Quarantine, Check, Release, Forget }
+    PodFaultKind { Crash, Lost, Hardware, Hang, Injected }
+}
+
+durable_newtypes!(CudaVersion(u32));
+
+durable_structs! {
+    NodeHealth => NodeHealth { records: records }
+    NodeRecord => NodeRecord {
+        name: name,
+        position: position,
+        faults: faults,
+        quarantine: quarantine,
+        failed_jobs: failed_jobs,
+        in_a_row: in_a_row,
+        check_due: check_due_ms,
+        passed: passed_ms,
+    }
+    NodeFault => NodeFault { at: at_ms, kind: kind, message: message, job: job }
+    JudgeNode => JudgeNode { member: member, node: node, ruling: ruling, reason: reason, principal: principal }
+    Hardware => Hardware { driver: driver, signals: signals }
+    Driver => Driver { cuda: cuda, version: version }
+    NodeSignal => NodeSignal { node: node, message: message, since: since_ms, may_be_old: may_be_old }
+    AttemptFaults => AttemptFaults { count: count, recent: recent, ranks: ranks }
+    PodFault => PodFault { kind: kind, node: node }
+    RankState => RankState { pod: pod, node: node, gpu_percent: gpu_percent, last_lines: last_lines }
+    FaultCounts => FaultCounts { hardware: hardware, hangs: hangs }
+    JobFaults => JobFaults { counts: counts required, first_crash: first_crash, last_hang: last_hang }
+    NodeName => NodeName { member: member, node: node }
+    Hang => Hang { at: at_ms, ranks: ranks }
+}
