@@ -6,9 +6,11 @@
 //!  ticks    ---------> +-------+ --Start...-> pods
 //! ```
 
+mod crashes;
 mod files;
 mod found;
 mod from_hub;
+mod hangs;
 mod measure;
 mod node_faults;
 mod serving;
@@ -200,6 +202,8 @@ struct Agent {
     capacity: CapacityChange,
     notice: Option<Notice>,
     node_faults: NodeFaults,
+    crashes: crashes::Crashes,
+    watches: hangs::Watches,
     /// The spread job whose start warnings were sent last.
     warned_job: Option<Uid>,
 }
@@ -224,6 +228,8 @@ impl Agent {
             capacity: machine.capacity().clone(),
             member: machine.capacity().member.clone(),
             notice: None,
+            crashes: crashes::Crashes::default(),
+            watches: hangs::Watches::default(),
             node_faults: NodeFaults::new(&journal.effects),
             machine,
             journal,
@@ -249,6 +255,8 @@ impl Agent {
     async fn begin(&mut self, gpus: &mut GpuWatch) -> anyhow::Result<()> {
         // No pod may start on a Node that a continued fault has closed.
         self.follow_faults()?;
+        let links = tokio::task::block_in_place(|| gpus.gpus().lock().links());
+        self.step(Input::GpusLinked(links))?;
         self.adopt().await?;
         gpus.look().map_or(Ok(()), |news| self.take(news))
     }
@@ -286,22 +294,23 @@ impl Agent {
         let mut ending: Option<tokio::time::Instant> = None;
         loop {
             tokio::select! {
-                            heard = inbox.next() => match heard {
-                                Heard::FromHub(event) => self.hear(event)?,
-                                Heard::Here(news) => self.take(news)?,
-                            },
-                            _ = tick.tick() => {
-            self.follow_faults()?;
-                                self.step(Input::Tick)?;
-                                self.measure();
-                                self.offer_replicas();
-                            }
-                            () = shutdown.cancelled(), if ending.is_none() => {
-                                ending = Some(tokio::time::Instant::now());
-                                let grace_cap_ms = u64::try_from(SHUTDOWN_GRACE.as_millis()).unwrap_or(u64::MAX);
-                                self.step(Input::Shutdown { grace_cap_ms })?;
-                            }
-                        }
+                                        heard = inbox.next() => match heard {
+                                            Heard::FromHub(event) => self.hear(event)?,
+                                            Heard::Here(news) => self.take(news)?,
+                                        },
+                                        _ = tick.tick() => {
+                        self.follow_faults()?;
+                                            self.step(Input::Tick)?;
+                                            self.measure();
+            self.release_crashes()?; self.follow_progress();
+                                            self.offer_replicas();
+                                        }
+                                        () = shutdown.cancelled(), if ending.is_none() => {
+                                            ending = Some(tokio::time::Instant::now());
+                                            let grace_cap_ms = u64::try_from(SHUTDOWN_GRACE.as_millis()).unwrap_or(u64::MAX);
+                                            self.step(Input::Shutdown { grace_cap_ms })?;
+                                        }
+                                    }
             if ending.is_some_and(|since| self.may_leave(since.elapsed())) {
                 return Ok(());
             }
@@ -334,13 +343,21 @@ impl Agent {
                     self.step(Input::MayMove { epoch })?;
                 }
             }
-            News::Gpus { failed, capacity, reasons } => {
+            News::Hung { epoch, last_lines } => self.take_hang(epoch, last_lines)?,
+            News::Gpus { failed, capacity, reasons, names } => {
+                self.pods.gpus = names;
                 self.gpu_faults = reasons;
                 self.node_faults.broken_gpus = failed;
                 self.tell_failed_gpus()?;
                 self.change_capacity(Some(capacity))?;
             }
-            News::Sampled { round, readings } => self.take_sample(&round, &readings),
+            News::Sampled { round, readings } => {
+                self.take_sample(&round, &readings);
+                if self.crashes.of_exporters != readings.signals {
+                    self.crashes.of_exporters = readings.signals;
+                    self.change_capacity(None)?;
+                }
+            }
             News::Capacity(capacity) => self.change_capacity(Some(capacity))?,
             News::Notice(notice) => {
                 self.notice = notice;

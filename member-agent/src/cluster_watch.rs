@@ -23,7 +23,10 @@ pub(crate) async fn watch_cluster(cluster: KubernetesBackend, mut known: Capacit
         };
         match tokio::task::block_in_place(|| inventory.nodes()) {
             Ok(nodes) => {
-                (now.shapes, now.node_labels, now.notices) = (nodes.shapes, nodes.labels, nodes.notices)
+                now.shapes = nodes.shapes;
+                now.node_labels = nodes.labels;
+                now.notices = nodes.notices;
+                *now.hardware = nodes.hardware;
             }
             Err(error) => tracing::error!(%error, "cannot save the positions of Nodes"),
         }

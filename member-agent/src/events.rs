@@ -87,6 +87,12 @@ pub(crate) enum News {
         capacity: CapacityChange,
         /// Why GPUs of this machine are not offered, a sentence for each.
         reasons: Vec<String>,
+        names: crate::gpus::GpuNames,
+    },
+    /// An attempt has made no progress. It has the end of each pod's log.
+    Hung {
+        epoch: Epoch,
+        last_lines: BTreeMap<PodId, String>,
     },
     /// A sample of GPU use has finished.
     Sampled {
@@ -121,6 +127,7 @@ enum Subject {
     Note(Epoch, &'static str),
     Accept(Epoch),
     Move(Epoch),
+    Hang(Epoch),
     Gpus,
     Sample,
     Capacity,
@@ -231,6 +238,7 @@ impl News {
             News::StartWaits { pod, .. } => Subject::Waits(*pod),
             News::MayAccept { epoch } => Subject::Accept(*epoch),
             News::MoveAnswered { epoch, .. } => Subject::Move(*epoch),
+            News::Hung { epoch, .. } => Subject::Hang(*epoch),
             News::Gpus { .. } => Subject::Gpus,
             News::Sampled { .. } => Subject::Sample,
             News::Capacity(_) => Subject::Capacity,

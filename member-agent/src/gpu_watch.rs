@@ -7,6 +7,7 @@
 //! A GPU of this machine has failed when NVML does not find it any more, cannot talk to it, or counts uncorrected ECC errors
 //! since the agent started. GPUs that are only declared fail when the file `failed-gpus` of the state folder names them,
 //! by the numbers of Node and GPU, one a line: for rehearsals. Pods on a failed GPU are left alone.
+//! XIDs and ECC errors are also reported as signals, for which the hub quarantines the Node.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -14,14 +15,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use muster_member_machine::capacity_without;
-use muster_model::{CapacityChange, GpuSource};
+use muster_model::{Added, CapacityChange, GpuSource, Hardware, NodeSignal, TimeMs};
 use parking_lot::Mutex;
 
 use crate::events::{Events, News};
-use crate::gpus::MachineGpus;
+use crate::gpus::{ECC_ERRORS, GpuNames, MachineGpus};
+use crate::shim::clock::{Clock as _, SystemClock};
+use crate::xid;
 
 /// Interval between GPU checks.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+pub(crate) const LOOK_EVERY: Duration = Duration::from_secs(2);
+/// An event that repeats within this time is the same signal, so that a flood of XIDs does not fill the hub's log.
+const SAME_SIGNAL_MS: u64 = 30_000;
 /// File that lists failed simulated GPUs.
 const FILE: &str = "failed-gpus";
 
@@ -43,6 +48,8 @@ struct Faults {
     /// Why GPUs of this machine are not offered.
     reasons: Vec<String>,
     bad_lines: BTreeSet<String>,
+    hardware: Hardware,
+    names: GpuNames,
 }
 
 impl GpuWatch {
@@ -82,9 +89,35 @@ impl GpuWatch {
             tracing::warn!(now = ?found.failed, before = ?self.known.failed, "the set of failed GPUs changed");
         }
         self.known = found;
-        let Faults { failed, reasons, .. } = &self.known;
-        let capacity = capacity_without(&self.whole, failed);
-        Some(News::Gpus { failed: failed.clone(), capacity, reasons: reasons.clone() })
+        let Faults { failed, reasons, hardware, names, .. } = &self.known;
+        let hardware = Added(Arc::new(hardware.clone()));
+        let capacity = CapacityChange { hardware, ..capacity_without(&self.whole, failed) };
+        Some(News::Gpus { failed: failed.clone(), capacity, reasons: reasons.clone(), names: names.clone() })
+    }
+
+    /// Adds the new events and the GPUs that count ECC errors to the known signals.
+    fn hardware(&self, gpus: &mut MachineGpus, with_errors: impl Iterator<Item = u32>) -> Hardware {
+        let mut hardware = self.known.hardware.clone();
+        if gpus.count() > 0 {
+            hardware.driver = gpus.driver().ok().or(hardware.driver);
+        }
+        let since = TimeMs(SystemClock.now().real_ms);
+        let events = gpus.take_signals();
+        hardware.signals.retain(|known| {
+            since.since(known.since).0 < SAME_SIGNAL_MS || !events.iter().any(|new| **new == *known.message)
+        });
+        for message in events.into_iter().chain(with_errors.map(|gpu| xid::ecc_signal(&gpu.to_string()))) {
+            if hardware.signals.iter().all(|known| *known.message != *message) {
+                tracing::warn!("{message}");
+                hardware.signals.push(NodeSignal {
+                    node: 0,
+                    message: message.into(),
+                    since,
+                    may_be_old: false,
+                });
+            }
+        }
+        hardware
     }
 
     fn faults(&mut self) -> Faults {
@@ -93,6 +126,9 @@ impl GpuWatch {
                 let mut gpus = self.gpus.lock();
                 let faults = gpus.faults();
                 gpus.glance();
+                let with_errors =
+                    faults.iter().filter(|(_, reason)| *reason == ECC_ERRORS).map(|(gpu, _)| *gpu);
+                let hardware = self.hardware(&mut gpus, with_errors);
                 let failures =
                     faults.iter().map(|(gpu, reason)| format!("GPU {gpu} does not work: {reason}"));
                 Faults {
@@ -100,11 +136,13 @@ impl GpuWatch {
                     // The agent of a machine without a cluster is one Node.
                     failed: faults.keys().map(|gpu| (0, *gpu)).collect(),
                     bad_lines: BTreeSet::new(),
+                    hardware,
+                    names: gpus.names(),
                 }
             }
             GpuSource::Simulated => {
                 let (failed, bad_lines) = places(&std::fs::read_to_string(&self.file).unwrap_or_default());
-                Faults { failed, bad_lines, reasons: Vec::new() }
+                Faults { failed, bad_lines, ..Faults::default() }
             }
             GpuSource::Kubernetes => Faults::default(),
         }

@@ -1,33 +1,38 @@
 //! The GPUs of this machine, by NVML.
 //!
 //! ```text
-//!  NVML's index --uuid--> number on the Node (kept in `gpus.json`) --uuid--> CUDA_VISIBLE_DEVICES
+//!  NVML's index --uuid--> number on the Node (kept in `gpus.json`) --uuid--> its index now: CUDA_VISIBLE_DEVICES
 //! ```
 //!
 //! Each GPU is queried separately, so an unresponsive one does not hide the others. NVML's indexes are never used
-//! beyond one scan, because they differ from CUDA's and change with the hardware. One NVML handle lives as long as the
+//! beyond one scan, because they change with the hardware. One NVML handle lives as long as the
 //! agent, because the driver resets its volatile ECC counts when the last client leaves.
 
+mod events;
 mod load;
+mod topology;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use muster_model::GpuModel;
+use muster_model::{CudaVersion, Driver, GpuModel};
 use nvml_wrapper::enum_wrappers::device::{EccCounter, MemoryError};
 use nvml_wrapper::error::NvmlError;
 use nvml_wrapper::{Device, Nvml};
 use serde::{Deserialize, Serialize};
 
+use self::events::Listener;
 use self::load::Glances;
 pub(crate) use self::load::GpuLoad;
+pub(crate) use self::topology::GpuNames;
 use crate::shim::durable::{self, Durability};
 
 /// In the state folder: which GPU has which number.
 const FILE: &str = "gpus.json";
 const MIG_MODE: &str = "it is in MIG mode, and slices of a GPU are offered by Kubernetes members only; \
                         turn MIG off with `nvidia-smi -mig 0` and start the agent again";
+pub(crate) const ECC_ERRORS: &str = "uncorrected ECC errors since the agent started";
 const NO_ANSWER: &str = "NVML does not find it";
 
 /// The numbers of the GPUs on the agent's Node. They hold until the next boot, because running pods and the hub's claims
@@ -44,7 +49,8 @@ struct Numbering {
 #[derive(Default)]
 pub(crate) struct MachineGpus {
     library: Option<PathBuf>,
-    nvml: Option<Nvml>,
+    nvml: Option<Arc<Nvml>>,
+    listener: Option<Listener>,
     numbering: Numbering,
     left_out: Vec<String>,
     glances: Glances,
@@ -57,23 +63,12 @@ struct Gpu {
     model: String,
 }
 
-/// Maps GPU numbers to the names that pods get: the UUID for real GPUs, the number for declared ones.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct GpuNames(Arc<[String]>);
-
-impl GpuNames {
-    /// The GPU as CUDA knows it.
-    pub(crate) fn of(&self, number: u32) -> String {
-        self.0.get(number as usize).cloned().unwrap_or_else(|| number.to_string())
-    }
-}
-
 impl MachineGpus {
     /// Discovers the GPUs. Any GPU offered since this boot keeps its number in `state`, even if it has disappeared.
     pub(crate) fn open(state: &Path, boot: u128, library: Option<PathBuf>) -> anyhow::Result<MachineGpus> {
         let nvml = open(library.as_deref());
         let nvml = nvml.inspect_err(|error| tracing::info!(%error, "no GPUs by NVML")).ok();
-        let (found, mut left_out) = nvml.as_ref().map(look).unwrap_or_default();
+        let (found, mut left_out) = nvml.as_deref().map(look).unwrap_or_default();
         let known: Option<Numbering> = durable::read_json(state, FILE)?;
         let boot = format!("{boot:032x}");
         let known = known.filter(|known| known.boot == boot);
@@ -88,7 +83,7 @@ impl MachineGpus {
                 numbering.model
             )
         }));
-        Ok(MachineGpus { library, nvml, numbering, left_out, glances: Glances::default() })
+        Ok(MachineGpus { library, nvml, listener: None, numbering, left_out, glances: Glances::default() })
     }
 
     /// Returns the GPU model, if there are any GPUs.
@@ -101,8 +96,27 @@ impl MachineGpus {
         self.numbering.uuids.len() as u64
     }
 
-    pub(crate) fn names(&self) -> GpuNames {
-        GpuNames(self.numbering.uuids.clone().into())
+    /// Returns the driver, or why it is unknown.
+    pub(crate) fn driver(&self) -> Result<Driver, NvmlError> {
+        let nvml = self.nvml.clone().map_or_else(|| open(self.library.as_deref()), Ok)?;
+        let cuda = CudaVersion(nvml.sys_cuda_driver_version()?.unsigned_abs());
+        Ok(Driver { cuda, version: nvml.sys_driver_version()?.into() })
+    }
+
+    /// Checks that the driver would report XIDs.
+    pub(crate) fn check_events(&self) -> Result<(), NvmlError> {
+        events::subscribe(self.nvml.as_ref().ok_or(NvmlError::Uninitialized)?, &self.numbering.uuids)
+            .map(drop)
+    }
+
+    /// Returns the signals of XID and ECC events since the last call. The first call starts to listen.
+    pub(crate) fn take_signals(&mut self) -> Vec<String> {
+        let Some(nvml) = self.nvml.as_ref().filter(|_| !self.numbering.uuids.is_empty()) else {
+            return self.listener.take().map(|mut listener| listener.take()).unwrap_or_default();
+        };
+        self.listener
+            .get_or_insert_with(|| Listener::start(nvml.clone(), self.numbering.uuids.clone()))
+            .take()
     }
 
     /// GPUs without a number, each with the reason.
@@ -140,11 +154,12 @@ impl MachineGpus {
     }
 }
 
-fn open(library: Option<&Path>) -> Result<Nvml, NvmlError> {
-    match library {
+fn open(library: Option<&Path>) -> Result<Arc<Nvml>, NvmlError> {
+    let nvml = match library {
         Some(library) => Nvml::builder().lib_path(library.as_os_str()).init(),
         None => Nvml::init(),
-    }
+    };
+    nvml.map(Arc::new)
 }
 
 /// The GPUs that can be offered, and why others cannot.
@@ -189,7 +204,7 @@ fn fault(nvml: &Nvml, uuid: &str) -> Result<Option<String>, NvmlError> {
     }
     match device.total_ecc_errors(MemoryError::Uncorrected, EccCounter::Volatile) {
         Ok(0) => Ok(None),
-        Ok(_) => Ok(Some("uncorrected ECC errors since the agent started".to_owned())),
+        Ok(_) => Ok(Some(ECC_ERRORS.to_owned())),
         // An unavailable query says nothing about the GPU's health.
         Err(
             NvmlError::NotSupported

@@ -20,6 +20,8 @@ pub struct MemberEntry {
     pub cache_bytes: Option<u64>,
     /// Replaces the detected name of the file system with the datasets.
     pub shared_disk: Option<String>,
+    /// Whether pods run only on the CPUs near their GPUs.
+    pub pins_cpus: bool,
 }
 
 /// A member without an entry: on premises, in a site of its own name.
@@ -40,11 +42,12 @@ pub(crate) fn capacity(
 ) -> CapacityChange {
     let declared = entry.map(|entry| entry.nodes.clone()).filter(|nodes| !nodes.is_empty());
     let plain = |shapes| ClusterNodes { shapes, ..ClusterNodes::default() };
-    let (ClusterNodes { shapes, labels: node_labels, notices }, gpu_source) = match (cluster, declared) {
-        (Some(nodes), _) => (nodes, GpuSource::Kubernetes),
-        (None, Some(nodes)) => (plain(nodes), GpuSource::Simulated),
-        (None, None) => (plain(vec![this_machine(gpus)]), GpuSource::Nvml),
-    };
+    let (ClusterNodes { shapes, labels: node_labels, notices, hardware }, gpu_source) =
+        match (cluster, declared) {
+            (Some(nodes), _) => (nodes, GpuSource::Kubernetes),
+            (None, Some(nodes)) => (plain(nodes), GpuSource::Simulated),
+            (None, None) => (plain(vec![this_machine(gpus)]), GpuSource::Nvml),
+        };
     CapacityChange {
         member: member.clone(),
         incarnation,
@@ -60,6 +63,7 @@ pub(crate) fn capacity(
         capabilities: muster_model::Added::default(),
         file_support: muster_model::FileSupport::default(),
         notices,
+        hardware: muster_model::Added(hardware),
     }
 }
 

@@ -151,6 +151,7 @@ mod tests {
             capabilities: muster_model::Added::default(),
             file_support: muster_model::FileSupport::default(),
             notices: muster_model::Notices::default(),
+            hardware: muster_model::Added::default(),
         };
         let nodes = own_nodes(&capacity, &[]);
         let names: Vec<&str> = nodes.iter().filter_map(|node| node["metadata"]["name"].as_str()).collect();

@@ -25,6 +25,7 @@ pub(crate) struct PodDefaults {
     site: Arc<BTreeMap<String, String>>,
     /// The tags of the pod's runs.
     tags: BTreeMap<&'static str, String>,
+    has_hang_timeout: bool,
 }
 
 impl PodDefaults {
@@ -44,7 +45,7 @@ impl PodDefaults {
         if (start.index.is_some() || attempt.spec.has_one_pod()) && attempt.spec.rules.serving.is_none() {
             tags.insert(WORK_TAG, format!("{}/{}", attempt.job_uid(), start.index.unwrap_or(0)));
         }
-        PodDefaults { site, tags }
+        PodDefaults { site, tags, has_hang_timeout: attempt.spec.rules.hang_timeout.is_some() }
     }
 
     /// Adds the variables. Returns a warning if an earlier pod's run cannot be continued.
@@ -61,6 +62,10 @@ impl PodDefaults {
                 .collect();
             for (name, value) in missing {
                 variables.set_default(name, value);
+            }
+            // Python would keep its output in a buffer, and look hung.
+            if self.has_hang_timeout {
+                variables.set_default("PYTHONUNBUFFERED", "1");
             }
         }
         let uri = pod.documents.mlflow_uri.clone()?;

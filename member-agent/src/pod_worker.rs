@@ -271,6 +271,7 @@ mod tests {
             service: None,
             given_labels: Vec::new(),
             files: None,
+            gpu_access: crate::backend::GpuAccess::default(),
         }
     }
 

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use muster_member_machine::{EndReason, KILL_BUDGET_MS, Observation, PodEnd, PodId, PodStart, PodStop};
+use muster_member_machine::{EndReason, Observation, PodEnd, PodId, PodStart, PodStop};
 use muster_model::{ContainerExit, DurationMs, Epoch, MemberName, TimeMs, Uid};
 use muster_proto::federation::AttemptDocuments;
 use tokio::sync::{Notify, mpsc};
@@ -20,19 +20,19 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::backend::{
     self, Backend, BackendError, ContainerState, ContainerStatus, Documents, ExitReason, ExitRecord,
-    FenceGrant, Gang, ObservedPod, PodIdentity, PodSpec, PodState, Stop, StopReason,
+    ObservedPod, PodState, Stop, StopReason,
 };
-use crate::child_pod::ChildPod;
-use crate::data::{DataFolder, Trees};
+use crate::pod_spec::{grant, spec};
+
+use crate::data::Trees;
 use crate::events::{Events, News};
 use crate::gpus::GpuNames;
 use crate::mirror::{PodDetail, node_name};
 use crate::pace::rest_after;
 use crate::pod_defaults::PodDefaults;
-use crate::pod_names;
-use crate::pod_template;
+
 use crate::pod_worker::{Call, PodWorker, tell};
-use crate::shim::clock::ClockReading;
+
 use crate::traffic::Replicas;
 
 /// Maximum interval between observations of the backend.
@@ -53,7 +53,8 @@ pub(crate) struct Pods {
     trees: Trees,
     member: MemberName,
     site: Arc<BTreeMap<String, String>>,
-    gpus: GpuNames,
+    pub(crate) gpus: GpuNames,
+    pins_cpus: bool,
     ids: BTreeMap<PodId, backend::PodId>,
     queues: BTreeMap<PodId, mpsc::UnboundedSender<Call>>,
     /// The downloads of the working folders and checkpoints that pods wait for.
@@ -78,7 +79,22 @@ impl Pods {
         let replicas = Replicas::default();
         let member = MemberName::new(config.name.as_str());
         let site = Arc::new(config.extras.env.clone());
-        Pods { replicas, backend, trees, member, site, gpus, ids, queues, fetches, documents, events, look }
+        let pins_cpus = config.entry.as_ref().is_some_and(|entry| entry.pins_cpus);
+        Pods {
+            pins_cpus,
+            replicas,
+            backend,
+            trees,
+            member,
+            site,
+            gpus,
+            ids,
+            queues,
+            fetches,
+            documents,
+            events,
+            look,
+        }
     }
 
     pub(crate) fn backend(&self) -> Arc<dyn Backend> {
@@ -103,7 +119,8 @@ impl Pods {
         let documents = self.documents.get(&start.id.epoch).cloned().unwrap_or_default();
         let node = self.backend.node_name(start.node).unwrap_or_else(|| node_name(&self.member, start.node));
         match spec(start, id, documents, &self.gpus, node, self.trees.cache.root()) {
-            Ok(spec) => {
+            Ok(mut spec) => {
+                spec.gpu_access = self.gpus.access(&start.gpus, self.pins_cpus);
                 let defaults = PodDefaults::new(self.site.clone(), &self.member, start);
                 self.call(start.id, Call::Defaults(defaults));
                 self.call(start.id, Call::Start(Box::new(spec)));
@@ -256,7 +273,11 @@ pub(crate) async fn watch(backend: Arc<dyn Backend>, look: Arc<Notify>, events: 
     loop {
         let began = Instant::now();
         match backend.observe_changed().await {
-            Ok(pods) => {
+            Ok(mut pods) => {
+                // The rank that failed first is the suspect.
+                pods.sort_by_key(
+                    |pod| if let PodState::Ended(end) = &pod.state { end.finished_at_ms } else { 0 },
+                );
                 // Send details first, so that the mirror for a state change includes the containers.
                 tell_details(&pods, &mut details, &events);
                 tell_changes(&pods, &mut reported, &mut unknown, &events);
@@ -382,62 +403,6 @@ pub(crate) fn machine_id(id: &backend::PodId) -> Option<PodId> {
     let epoch = parts.next()?.parse().ok().map(Epoch)?;
     let serial = parts.nth(1)?.parse().ok()?;
     Some(PodId { epoch, serial })
-}
-
-fn spec(
-    start: &PodStart,
-    id: backend::PodId,
-    documents: Documents,
-    gpus: &GpuNames,
-    node: String,
-    folder: &DataFolder,
-) -> Result<PodSpec, Arc<str>> {
-    let child = ChildPod::of(&start.attempt, start.index, start.generation);
-    let template = pod_template::of(start, child.as_ref())?;
-    let identity = PodIdentity {
-        name: start.name.clone(),
-        namespace: start.attempt.job.namespace.to_string(),
-        job: start.attempt.job.name.to_string(),
-        job_uid: start.attempt.job_uid().to_string(),
-        epoch: start.id.epoch.0.to_string(),
-        index: child.as_ref().map_or(start.index, ChildPod::index),
-        gpus: start.gpus.iter().map(|gpu| gpus.of(*gpu)).collect(),
-    };
-    let fence = start.fence_base.map(|base| grant(base, start.attempt.policy.fence_after));
-    let size = start.attempt.spec.completion.gang();
-    let gang = size.zip(start.index).map(|(size, rank)| {
-        let hosts = pod_names::of_gang(&start.attempt, size);
-        Gang { rank, size, hosts, ports: Vec::new() }
-    });
-    let namespace = &start.attempt.job.namespace;
-    let data = start.attempt.data.iter().map(|data| {
-        let model =
-            start.attempt.spec.rules.models.iter().find(|used| used.dataset() == data.dataset).cloned();
-        Some(backend::PodData {
-            model,
-            direct: start.attempt.direct(data),
-            ..folder.pod_data(namespace, data)?
-        })
-    });
-    let data =
-        data.collect::<Option<_>>().ok_or("spec.datasets: a version is not safe as a folder's name")?;
-    let service = pod_names::service(&start.attempt, &template);
-    let given_labels = child.map_or_else(Vec::new, |child| child.given_labels());
-    let files = start.attempt.spec.rules.files.as_ref().map(|files| crate::backend::PodFiles {
-        workdir: files.workdir.map(|digest| folder.workdir(namespace, digest)),
-        setup: files.setup_prefix(),
-        outputs: files.outputs,
-        checkpoint: files.checkpoint.as_ref().map(|dir| backend::PodCheckpoint::new(&template, &dir.path)),
-    });
-    Ok(PodSpec { id, identity, node, template, gang, documents, fence, data, service, given_labels, files })
-}
-
-fn grant(base: muster_member_machine::Clock, fence_after: DurationMs) -> FenceGrant {
-    FenceGrant {
-        base: ClockReading { boot_ms: base.boot_ms, real_ms: base.real_ms },
-        remaining_ms: fence_after.0,
-        kill_budget_ms: KILL_BUDGET_MS,
-    }
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ const TURN_MS: u64 = 10_000;
 /// The positions of a Node and of one of its GPUs.
 type Gpu = (u32, u32);
 
-/// The pods to end, each with the fault that ends it.
+/// The pods to end or freeze, each with its fault.
 pub(crate) type Victims = BTreeMap<PodId, Arc<ActiveFault>>;
 
 /// The member without the damage of faults.
@@ -41,6 +41,7 @@ pub(crate) struct LivePod {
     pub(crate) node: String,
     pub(crate) gpus: Vec<Gpu>,
     pub(crate) is_running: bool,
+    pub(crate) has_hang_timeout: bool,
 }
 
 /// The capacity that faults take away, by the positions of Nodes.
@@ -122,10 +123,18 @@ impl Strikes {
             match strike.fault.kind {
                 FaultKind::PodKill => strike.choose_pod(member, now),
                 FaultKind::GpuFailure => strike.fail_gpu(member, &mut damage),
+                FaultKind::Hang => strike.choose_hung_pod(member),
+                FaultKind::BadNode if strike.nodes.is_empty() => {
+                    strike.nodes.extend(strike.choose_node(member, &damage))
+                }
+                FaultKind::BadNode => {}
                 _ => strike.close_nodes(member, &mut damage),
             }
             for pod in member.pods.iter().filter(|pod| strike.ends(pod)) {
-                strike.fault.touch();
+                // A freeze reports its effect itself, since a container may have no process that can be stopped.
+                if strike.fault.kind != FaultKind::Hang {
+                    strike.fault.touch();
+                }
                 // A kill does not wait for an eviction.
                 if strike.fault.kind != FaultKind::NodeDrain || !victims.contains_key(&pod.id) {
                     victims.insert(pod.id, Arc::clone(&strike.fault));
@@ -138,7 +147,7 @@ impl Strikes {
 
 impl Strike {
     fn picks_node(&self) -> bool {
-        matches!(self.fault.kind, FaultKind::NodeDrain | FaultKind::NodeKill)
+        matches!(self.fault.kind, FaultKind::NodeDrain | FaultKind::NodeKill | FaultKind::BadNode)
     }
 
     fn covers(&self, node: &str) -> bool {
@@ -154,6 +163,7 @@ impl Strike {
         match self.fault.kind {
             FaultKind::NodeDrain | FaultKind::NodeKill => self.covers(&pod.node) && self.may_hit(pod),
             FaultKind::ZoneLoss => self.covers(&pod.node),
+            FaultKind::BadNode => pod.is_running && self.covers(&pod.node) && self.may_hit(pod),
             _ => self.pod == Some(pod.id),
         }
     }
@@ -195,6 +205,12 @@ impl Strike {
             self.pod = Some(pod.id);
             self.turn = Some(turn);
         }
+    }
+
+    /// Only a job with a hang timeout is hit, so that it recovers even if this process ends before the fault does.
+    fn choose_hung_pod(&mut self, member: &Member) {
+        let watched = self.candidates(member, 0).into_iter().filter(|pod| pod.has_hang_timeout);
+        self.pod = self.pod.or_else(|| self.pick(watched).map(|pod| pod.id));
     }
 
     fn fail_gpu(&mut self, member: &Member, damage: &mut Damage) {

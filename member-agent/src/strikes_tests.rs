@@ -15,6 +15,7 @@ fn member() -> Member {
         node: format!("n{}", gpu.0),
         gpus: vec![gpu],
         is_running: true,
+        has_hang_timeout: false,
     };
     Member { nodes: (0..3).map(node).collect(), pods: vec![pod(1, (0, 0)), pod(2, (0, 1)), pod(3, (1, 0))] }
 }

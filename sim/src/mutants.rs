@@ -67,6 +67,7 @@ pub const MUTANTS: &[Mutant] = &[
     mutant("gpu_counted_twice", Mixed, "S7"),
     mutant("partial_gang_kept", Mixed, "S8"),
     mutant("place_ignores_selector", Mixed, "S21"),
+    mutant("quarantined_nodes_get_jobs", Mixed, "S21"),
     story("transfers_ignore_regions", Story::RelayedDataset, "S21"),
     story("store_ignores_regions", Story::RelayedDataset, "S21"),
     // Spot notices.

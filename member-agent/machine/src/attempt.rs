@@ -2,6 +2,7 @@
 
 pub(crate) mod children;
 pub(crate) mod completion;
+pub(crate) mod faults;
 mod peers;
 mod tally;
 
@@ -69,6 +70,9 @@ pub(crate) struct Attempt {
     pub(crate) shut_out: Option<Clock>,
     /// Claims on closed Nodes that pods are waiting for, as reported to the hub.
     pub(crate) closed: Vec<PodClaim>,
+    /// Whether the hub has replaced claims, so that a pod may have started on a place that is gone.
+    pub(crate) has_exchanged: bool,
+    pub(crate) faults: faults::Faults,
     /// The reason to report while a pod of an earlier attempt keeps its next pod from starting.
     pub(crate) blocked: Option<Waiting>,
     /// Whether the job was deleted, so its pods can be removed once they are dead.
@@ -181,6 +185,8 @@ impl Attempt {
             may_move: false,
             shut_out: None,
             closed: Vec::new(),
+            has_exchanged: false,
+            faults: faults::Faults::default(),
             blocked: None,
             forget: false,
         }
@@ -323,6 +329,7 @@ impl Attempt {
             waiting,
             closed: self.closed.clone(),
             gpu_use: None,
+            faults: self.reported_faults(),
         }
     }
 

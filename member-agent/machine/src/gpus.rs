@@ -31,6 +31,62 @@ pub fn capacity_without(whole: &CapacityChange, failed: &BTreeSet<(u32, u32)>) -
     left
 }
 
+/// The ways in which two GPUs are connected, best first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum GpuLink {
+    NvLink,
+    PcieSwitch,
+    NumaNode,
+    /// Through the link between NUMA nodes, or in an unknown way.
+    System,
+}
+
+/// The link of each pair of GPUs, with the lower number first. Empty if they are unknown.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct GpuLinks(pub BTreeMap<(u32, u32), GpuLink>);
+
+impl GpuLinks {
+    pub fn between(&self, one: u32, other: u32) -> GpuLink {
+        self.0.get(&(one.min(other), one.max(other))).copied().unwrap_or(GpuLink::System)
+    }
+
+    /// Picks `count` of the free GPUs. Of equally connected groups it takes the one that parts the fewest good links.
+    fn best_group(&self, free: &[u32], count: usize) -> Option<Vec<u32>> {
+        let first = free.get(..count)?;
+        if self.0.is_empty() || count == 0 || muster_model::mutant!(gpu_links_are_ignored) {
+            return Some(first.to_vec());
+        }
+        let groups = free.iter().map(|seed| self.grow(*seed, free, count));
+        groups.min_by_key(|group| {
+            let rest: Vec<u32> = free.iter().copied().filter(|gpu| !group.contains(gpu)).collect();
+            let mut parted = self.worst_first(group, &rest);
+            parted.reverse();
+            (self.worst_first(group, group), std::cmp::Reverse(parted))
+        })
+    }
+
+    /// Adds the best connected GPU to a group until it has `count`.
+    fn grow(&self, seed: u32, free: &[u32], count: usize) -> Vec<u32> {
+        let mut group = vec![seed];
+        for _ in 1..count {
+            let others = free.iter().copied().filter(|gpu| !group.contains(gpu));
+            group.extend(others.min_by_key(|gpu| self.worst_first(&[*gpu], &group)));
+        }
+        group.sort_unstable();
+        group
+    }
+
+    /// Returns the links between two groups. A collective runs at the speed of the worst.
+    fn worst_first(&self, group: &[u32], others: &[u32]) -> Vec<GpuLink> {
+        let mut links = Vec::new();
+        for one in group {
+            links.extend(others.iter().filter(|other| *other != one).map(|other| self.between(*one, *other)));
+        }
+        links.sort_unstable_by(|one, other| other.cmp(one));
+        links
+    }
+}
+
 /// GPU usage on one Node, in thousandths per GPU.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct GpuUse(BTreeMap<u32, u64>);
@@ -47,14 +103,12 @@ impl GpuUse {
     }
 
     /// GPUs for a pod that asks for `gpu_milli` on a Node of `count` GPUs; `None` if they are not free.
-    pub(crate) fn choose(&self, count: u32, gpu_milli: u64) -> Option<Vec<u32>> {
+    pub(crate) fn choose(&self, count: u32, gpu_milli: u64, links: &GpuLinks) -> Option<Vec<u32>> {
         let used = |gpu: &u32| self.0.get(gpu).copied().unwrap_or(0);
         let whole = usize::try_from(gpu_milli / 1000).ok()?;
         let fraction = gpu_milli % 1000;
-        let mut gpus: Vec<u32> = (0..count).filter(|gpu| used(gpu) == 0).take(whole).collect();
-        if gpus.len() < whole {
-            return None;
-        }
+        let free: Vec<u32> = (0..count).filter(|gpu| used(gpu) == 0).collect();
+        let mut gpus = links.best_group(&free, whole)?;
         if fraction > 0 {
             let fits = |gpu: &u32| !gpus.contains(gpu) && used(gpu) + fraction <= 1000;
             // The fullest that fits keeps whole GPUs free for whole requests.
@@ -91,6 +145,7 @@ mod tests {
             capabilities: muster_model::Added::default(),
             file_support: muster_model::FileSupport::default(),
             notices: muster_model::Notices::default(),
+            hardware: muster_model::Added::default(),
         };
         let left = |failed: &[(u32, u32)]| capacity_without(&whole, &failed.iter().copied().collect()).shapes;
         assert_eq!(left(&[]), whole.shapes);
@@ -104,7 +159,7 @@ mod tests {
     fn whole_gpus_are_never_shared_and_fractions_fill_up() {
         let mut node = GpuUse::default();
         let mut take = |gpu_milli| {
-            let gpus = node.choose(4, gpu_milli)?;
+            let gpus = node.choose(4, gpu_milli, &GpuLinks::default())?;
             node.add(&gpus, gpu_milli);
             Some(gpus)
         };

@@ -1,9 +1,10 @@
 //! Inputs to the machine.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use muster_model::{CapacityChange, Epoch, ToMember, Uid, Waiting};
+use muster_model::{CapacityChange, Epoch, RankState, ToMember, Uid, Waiting};
 
+use crate::gpus::GpuLinks;
 use crate::pod::{Observation, PodId};
 
 /// An event for the machine to handle.
@@ -66,6 +67,16 @@ pub enum Input {
     GpusFailed {
         /// All failed GPUs, as (Node, GPU) positions.
         gpus: BTreeSet<(u32, u32)>,
+    },
+    /// The links between the GPUs of a member that is one machine.
+    GpusLinked(GpuLinks),
+    /// No pod of an attempt has made progress within its hang timeout.
+    Hung {
+        epoch: Epoch,
+        /// The pods that were watched, by serial.
+        ranks: BTreeMap<u32, RankState>,
+        /// Whether an injected fault has frozen one of them. The hang then counts against neither job nor Node.
+        is_injected: bool,
     },
     /// The agent is shutting down gracefully: running attempts are stopped and nothing is started.
     Shutdown {

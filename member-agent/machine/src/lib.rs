@@ -30,7 +30,7 @@ pub use attempt::children::ChildFailure;
 pub use attempt::{Ended, Ending, Phase};
 pub use clock::Clock;
 pub use fetch::{CHUNK_TRIES, Chunk, Fetch, FetchAction, FetchEnd, FetchInput};
-pub use gpus::capacity_without;
+pub use gpus::{GpuLink, GpuLinks, capacity_without};
 pub use input::{Absent, Input};
 pub use machine::{Machine, PodView};
 pub use pod::{EndReason, Observation, Pod, PodEnd, PodId, PodRecord, PodState, PodStop, pod_name};

@@ -1,6 +1,7 @@
 //! The machine's state and its input handling.
 
 mod desired;
+mod hangs;
 mod leftovers;
 mod notices;
 mod places;
@@ -19,8 +20,10 @@ use muster_model::{
 use self::reports::Outbox;
 use self::session::Session;
 use crate::action::{Action, Note, Out};
+use crate::attempt::faults::REBOOTED;
 use crate::attempt::{Attempt, Ending, Phase};
 use crate::clock::Clock;
+use crate::gpus::GpuLinks;
 use crate::input::{Absent, Input};
 use crate::pod::{EndReason, Observation, Pod, PodEnd, PodId, PodState, PodStop, name_in};
 use crate::record::Record;
@@ -31,6 +34,7 @@ pub struct Machine {
     pub(crate) capacity: CapacityChange,
     /// GPUs that do not work, by the positions of Node and GPU.
     pub(crate) failed_gpus: BTreeSet<(u32, u32)>,
+    pub(crate) gpu_links: GpuLinks,
     pub(crate) attempts: BTreeMap<Epoch, Attempt>,
     /// The attempts that have not ended. A tick visits only these, so finished work costs no time.
     pub(crate) open: BTreeSet<Epoch>,
@@ -75,6 +79,7 @@ impl Machine {
         Machine {
             capacity,
             failed_gpus: BTreeSet::new(),
+            gpu_links: GpuLinks::default(),
             attempts: BTreeMap::new(),
             open: BTreeSet::new(),
             newest: BTreeMap::new(),
@@ -193,6 +198,8 @@ impl Machine {
                 self.dirty.extend(self.attempts.keys());
                 self.failed_gpus = gpus;
             }
+            Input::GpusLinked(links) => self.gpu_links = links,
+            Input::Hung { epoch, ranks, is_injected } => self.end_hung(epoch, ranks, is_injected, now, out),
             Input::Shutdown { grace_cap_ms } => self.shut_down(grace_cap_ms, now, out),
             Input::Tick => self.pass_time(now, out),
         }
@@ -229,6 +236,8 @@ impl Machine {
 
     /// Applies the backend's observation of a pod. An end is recorded before anything acts on it.
     pub(crate) fn observe(&mut self, id: PodId, seen: &Observation, now: Clock, out: &mut Out) {
+        let has_crashed = matches!(seen, Observation::Ended(end) if end.reason == EndReason::Error);
+        let broken = has_crashed.then(|| self.broken_hardware(id)).flatten();
         let Some(attempt) = self.attempts.get_mut(&id.epoch) else { return };
         let gang_stop = attempt.gang_stop();
         let judged = match seen {
@@ -240,15 +249,14 @@ impl Machine {
         if !pod.observe(seen, now) {
             return;
         }
-        let (node, gpus) = (pod.node, &pod.gpus);
+
         if let PodState::Ended(end) = &mut pod.state {
             // A rank may crash before its own signal arrives, because its peers have already exited.
             if let (EndReason::Error, Some(reason)) = (end.reason, gang_stop) {
                 end.reason = reason;
             }
-            let mut broken = gpus.iter().filter(|gpu| self.failed_gpus.contains(&(node, **gpu)));
-            if let (EndReason::Error, Some(gpu)) = (end.reason, broken.next()) {
-                end.message = format!("{GPU_FAILED}GPU {gpu} of its Node does not work").into();
+            if let (EndReason::Error, Some(evidence)) = (end.reason, broken) {
+                end.message = format!("{GPU_FAILED}{evidence}").into();
             }
             let end = end.clone();
             out.persist(Record::PodEnded { epoch: id.epoch, serial: id.serial, end, seen: now });
@@ -258,6 +266,24 @@ impl Machine {
         }
         self.dirty.insert(id.epoch);
         out.act(Action::ShowPod { pod: id });
+    }
+
+    /// Returns the evidence that hardware has broken under a live pod, or under another rank of its gang.
+    pub fn broken_hardware(&self, id: PodId) -> Option<String> {
+        let attempt = self.attempts.get(&id.epoch)?;
+        let pod = attempt.pods.get(&id.serial)?;
+        if let Some(gpu) = pod.gpus.iter().find(|gpu| self.failed_gpus.contains(&(pod.node, **gpu))) {
+            return Some(format!("GPU {gpu} of its Node does not work"));
+        }
+        let is_used = |node| {
+            node == pod.node || (attempt.is_gang() && attempt.desired.claims.iter().any(|it| it.node == node))
+        };
+        let mut signals = self.capacity.hardware.signals.iter();
+        // Kubernetes gives times in whole seconds.
+        let signal = signals
+            .find(|signal| signal.since.0 / 1000 >= pod.created.real_ms / 1000 && is_used(signal.node))?;
+        let whose = if signal.node == pod.node { "its" } else { "another rank's" };
+        Some(format!("{whose} Node reports {}", signal.message))
     }
 
     /// Emits an event if all child jobs have restarted since `generation`.
@@ -318,7 +344,7 @@ impl Machine {
         let outlived = self.attempts.get(&id.epoch).is_some_and(|attempt| attempt.outlived_boot);
         match seen {
             Observation::Ended(end) if outlived && end.reason == EndReason::Lost => {
-                let message = "the machine restarted".into();
+                let message = REBOOTED.into();
                 Observation::Ended(PodEnd { reason: EndReason::Stopped, message, ..end })
             }
             seen => seen,

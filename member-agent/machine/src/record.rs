@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use muster_model::{DesiredAttempt, Epoch, Incarnation, Uid};
+use muster_model::{AttemptFaults, DesiredAttempt, Epoch, Incarnation, Uid};
 
 use crate::attempt::children::ChildFailure;
 use crate::attempt::{Ended, Ending};
@@ -33,6 +33,8 @@ pub enum Record {
     },
     /// A child job failed for a reason other than a pod's end.
     ChildFailed { epoch: Epoch, failure: ChildFailure },
+    /// An attempt made no progress. Its `Ending` follows.
+    Hung { epoch: Epoch, hang: AttemptFaults },
     /// The outcome of an attempt was decided. Final.
     Ending { epoch: Epoch, ending: Ending },
     /// Every pod of an attempt is dead. Final.

@@ -35,7 +35,7 @@ pub(super) struct Files {
     /// The work on the folders of Pods whose programs have exited.
     exits: BTreeMap<PodId, AbortOnDropHandle<()>>,
     route: StoreRoute,
-    events: Events,
+    pub(super) events: Events,
 }
 
 /// The backend's way to the store and to the agent's loop.
@@ -91,6 +91,11 @@ impl Files {
             route,
             events: events.clone(),
         }
+    }
+
+    /// Whether a pod's program has exited, and its files are being stored.
+    pub(super) fn is_storing(&self, pod: PodId) -> bool {
+        self.outputs.holds(pod) || self.exits.get(&pod).is_some_and(|task| !task.is_finished())
     }
 
     /// Stops reading the folders of a pod.
@@ -182,12 +187,17 @@ impl Agent {
 
     /// Passes an observation to the machine, unless the pod's outputs must be stored first.
     pub(super) fn pod_changed(&mut self, pod: PodId, seen: Observation) -> anyhow::Result<()> {
-        if self.files.outputs.holds(pod) {
+        if self.files.outputs.holds(pod) || self.crashes.holds(pod) {
             return Ok(());
         }
         self.files.checkpoints.observe(pod, &seen);
         let Observation::Ended(end) = seen else { return self.step(Input::PodChanged { pod, seen }) };
         let end = self.node_faults.name_cause(pod, end);
+        if self.hold_crash(pod, &end) { Ok(()) } else { self.take_end(pod, end) }
+    }
+
+    /// Passes a pod's end to the machine, once its outputs are stored.
+    pub(super) fn take_end(&mut self, pod: PodId, end: PodEnd) -> anyhow::Result<()> {
         self.files.exits.remove(&pod);
         let containers = self.details.get(&pod).map(|detail| detail.containers.clone()).unwrap_or_default();
         if self.hold_end(pod, &end, &containers) { Ok(()) } else { self.end_pod(pod, end) }

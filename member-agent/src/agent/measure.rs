@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use muster_member_machine::{PodState, PodView};
-use muster_model::{DesiredAttempt, DurationMs, ReportedState, ToHub};
+use muster_model::{DesiredAttempt, DurationMs, Epoch, GpuUse, ReportedState, ToHub};
 use muster_proto::federation::MemberMessage;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -74,6 +74,18 @@ impl Measuring {
             report.gpu_use = totals.copied().map(Box::new);
         }
         message
+    }
+
+    /// Returns the last activity of a pod's least active GPU, if all of them are measured.
+    pub(super) fn least_percent(&self, epoch: Epoch, pod: &str) -> Option<u8> {
+        let attempt =
+            self.meter.report(now().boot_ms)?.attempts.iter().find(|attempt| attempt.epoch == epoch)?;
+        attempt.gpus.iter().filter(|gpu| *gpu.pod == *pod).map(GpuUse::percent).min()?
+    }
+
+    /// Takes the next sample within this time.
+    pub(super) fn hurry(&mut self, within: Duration) {
+        self.due_ms = self.due_ms.min(now().boot_ms + within.as_millis() as u64);
     }
 
     /// Saves the totals in the background. While the disk is still busy with the last ones, the next sample does it.
@@ -172,12 +184,12 @@ impl Agent {
     }
 }
 
-fn has_gpus(attempt: &DesiredAttempt) -> bool {
+pub(super) fn has_gpus(attempt: &DesiredAttempt) -> bool {
     attempt.requests.iter().any(|request| request.gpu_milli > 0)
 }
 
 /// Returns when the pod or one of its containers last started, or `None` while any of them waits.
-fn last_start_ms(view: &PodView<'_>, detail: &PodDetail) -> Option<u64> {
+pub(super) fn last_start_ms(view: &PodView<'_>, detail: &PodDetail) -> Option<u64> {
     let PodState::Running { since } = view.pod.state else { return None };
     let mut last_ms = since.0;
     for container in &detail.containers {

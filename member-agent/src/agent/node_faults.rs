@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use muster_chaos_inject::{ActiveFault, Effects};
 use muster_member_machine::{EndReason, Input, PodEnd, PodId, PodState, PodView};
-use muster_model::{CapacityChange, FaultKind};
+use muster_model::{CapacityChange, Epoch, FaultKind, StopCause};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
@@ -14,6 +14,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::{Agent, now};
 use crate::backend::{self, Backend};
 use crate::mirror::node_name;
+use crate::progress::Frozen;
 use crate::strikes::{Damage, LivePod, Member, Node, Strikes, Victims};
 
 /// The interval between searches for victims, and between tries to end one.
@@ -30,6 +31,7 @@ pub(super) struct NodeFaults {
     /// The pods that were killed and have not ended yet, with the names of their faults.
     killed: BTreeMap<PodId, Arc<str>>,
     evictions: BTreeMap<PodId, AbortOnDropHandle<()>>,
+    frozen: BTreeMap<PodId, Frozen>,
 }
 
 impl NodeFaults {
@@ -44,14 +46,19 @@ impl NodeFaults {
             damage: Damage::default(),
             killed: BTreeMap::new(),
             evictions: BTreeMap::new(),
+            frozen: BTreeMap::new(),
         }
+    }
+
+    pub(super) fn has_frozen(&self, attempt: Epoch) -> bool {
+        self.frozen.keys().any(|pod| pod.epoch == attempt)
     }
 
     /// Turns the end of a pod that a fault killed into a loss.
     pub(super) fn name_cause(&mut self, pod: PodId, end: PodEnd) -> PodEnd {
         match self.killed.remove(&pod) {
             Some(fault) if end.reason == EndReason::Evicted => {
-                let message = format!("InjectedFault: killed by {fault}").into();
+                let message = format!("{}: killed by {fault}", StopCause::INJECTED_FAULT).into();
                 PodEnd { reason: EndReason::Lost, message, ..end }
             }
             _ => end,
@@ -63,7 +70,8 @@ impl Agent {
     /// Gives the machine the member's capacity under the current notice and faults.
     pub(super) fn change_capacity(&mut self, capacity: Option<CapacityChange>) -> anyhow::Result<()> {
         self.capacity = capacity.unwrap_or_else(|| self.capacity.clone());
-        let left = self.notice.iter().fold(self.capacity.clone(), CapacityChange::under_notice);
+        let mut left = self.notice.iter().fold(self.capacity.clone(), CapacityChange::under_notice);
+        self.add_exporter_signals(&mut left);
         self.step(Input::CapacityChanged(self.node_faults.damage.apply(left)))
     }
 
@@ -86,7 +94,9 @@ impl Agent {
         let (damage, victims) = self.node_faults.strikes.decide(&member, now().time());
         // The Nodes close first, so that no new pods arrive while the old ones end.
         self.set_damage(damage)?;
-        self.end_victims(victims);
+        let (to_freeze, to_end) = victims.into_iter().partition(|(_, fault)| fault.kind == FaultKind::Hang);
+        self.freeze_victims(to_freeze);
+        self.end_victims(to_end);
         // This confirms the reverts.
         drop(ended);
         Ok(())
@@ -102,6 +112,19 @@ impl Agent {
         self.node_faults.damage = damage;
         self.change_capacity(None)?;
         self.tell_failed_gpus()
+    }
+
+    fn freeze_victims(&mut self, victims: Victims) {
+        self.node_faults.frozen.retain(|pod, _| victims.contains_key(pod));
+        for (pod, fault) in victims {
+            let Some(watched) = self.watched(pod) else { continue };
+            let freeze = || {
+                Frozen::start(self.backend.clone(), self.folder.path().to_owned(), watched, move || {
+                    fault.touch()
+                })
+            };
+            self.node_faults.frozen.entry(pod).or_insert_with(freeze);
+        }
     }
 
     fn end_victims(&mut self, victims: Victims) {
@@ -136,6 +159,7 @@ impl Agent {
             LivePod {
                 id: view.id,
                 job: view.attempt.uid,
+                has_hang_timeout: view.attempt.spec.rules.hang_timeout.is_some(),
                 node: bound_to.unwrap_or_else(|| name(view.pod.node)),
                 gpus: view.pod.gpus.iter().map(|gpu| (view.pod.node, *gpu)).collect(),
                 is_running: matches!(view.pod.state, PodState::Running { .. }),

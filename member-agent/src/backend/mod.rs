@@ -45,7 +45,7 @@ pub use open::huge_pages;
 pub(crate) use open::{Opened, Opening, open_backend};
 pub(crate) use pod::is_ready;
 pub use pod::{
-    Gang, HeadlessService, ObservedPod, PodData, PodFiles, PodId, PodSpec, PodState, Started, Stop,
+    Gang, GpuAccess, HeadlessService, ObservedPod, PodData, PodFiles, PodId, PodSpec, PodState, Started, Stop,
 };
 pub use team_cache::TeamCache;
 use tokio::sync::watch;

@@ -76,6 +76,15 @@ pub struct PodSpec {
     pub given_labels: Vec<String>,
     /// The job's working folder, setup script and outputs.
     pub files: Option<PodFiles>,
+    pub gpu_access: GpuAccess,
+}
+
+/// How a pod on this machine reaches its real GPUs.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct GpuAccess {
+    pub uuids: Vec<String>,
+    /// The CPUs to which the pod is pinned; empty if it may use all.
+    pub cpus: std::collections::BTreeSet<usize>,
 }
 
 /// The files that travel with a pod. They apply to its first container.

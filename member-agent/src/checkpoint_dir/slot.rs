@@ -37,6 +37,8 @@ pub(super) struct Slot {
     pub attempt: Arc<DesiredAttempt>,
     pub settings: CheckpointDir,
     pub number: u32,
+    /// Each upload holds it for reading.
+    pub sending: Arc<tokio::sync::RwLock<()>>,
 }
 
 impl Shared {

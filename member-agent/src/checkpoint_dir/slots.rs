@@ -101,6 +101,12 @@ impl Checkpoints {
         self.wait(pod, |_| false)
     }
 
+    /// Whether a checkpoint of this attempt is on its way to the store.
+    pub fn is_sending(&self, epoch: Epoch) -> bool {
+        let mut groups = self.groups.range((epoch, 0, 0)..=(epoch, u32::MAX, u32::MAX));
+        groups.any(|(_, group)| group.slot.sending.try_write().is_err())
+    }
+
     /// Forgets a pod whose end the machine has seen.
     pub fn forget(&mut self, pod: PodId) {
         let Some(id) = self.pods.remove(&pod) else { return };
@@ -122,6 +128,7 @@ impl Checkpoints {
                 shared: self.shared.clone(),
                 attempt: view.attempt.clone(),
                 settings: settings.clone(),
+                sending: Arc::default(),
                 number,
             };
             let roster = watch::Sender::default();

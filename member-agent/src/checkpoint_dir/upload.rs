@@ -192,6 +192,7 @@ impl Uploader {
         runs: Vec<Run>,
         upload: &Upload,
     ) -> Result<HashMap<(PodId, Run), Vec<Pack>>, Error> {
+        let _sending = self.slot.sending.read().await;
         let _turn = self.slot.shared.turns.acquire().await;
         let sent = self.sources[&pod].folder.send(runs.clone(), upload).await?;
         Ok(runs.into_iter().zip(sent).filter_map(|(run, packs)| Some(((pod, run), packs?))).collect())

@@ -14,12 +14,13 @@ use http_body_util::{BodyExt, Empty};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
-use muster_model::{UseSource, mutant};
+use muster_model::{TimeMs, UseSource, mutant};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::activity::{Activity, Measurement};
 use super::page::{Page, STALE_MS};
 use super::sample::{Holder, Reading, Readings};
+use super::signals::ExporterSignals;
 use crate::backend::kubernetes::Exporter;
 use crate::shim::clock::{Clock as _, ClockReading, SystemClock};
 
@@ -44,6 +45,7 @@ pub(crate) struct Scraper {
     /// How long all exporters together may take.
     interval: Duration,
     energies: BTreeMap<Exporter, Energy>,
+    signals: ExporterSignals,
     /// The kind of the last page that was read.
     source: Option<UseSource>,
 }
@@ -59,7 +61,7 @@ type Pages = BTreeMap<Exporter, Result<Page, String>>;
 
 impl Route {
     /// The client uses no proxy and follows no redirect.
-    pub(super) fn direct() -> Route {
+    pub(crate) fn direct() -> Route {
         Route::Direct(Box::new(Client::builder(TokioExecutor::new()).pool_max_idle_per_host(0).build_http()))
     }
 
@@ -85,9 +87,35 @@ impl Route {
     }
 }
 
+/// Reads each exporter once, for `muster doctor`. Returns a sentence about it, or else about its problem.
+pub(crate) async fn describe(route: Route, exporters: Vec<Exporter>) -> Vec<Result<String, String>> {
+    let mut findings = Vec::new();
+    for (exporter, page) in scrape(route, exporters, PATIENCE * 4).await {
+        let name = format!("{}/{} on {}", exporter.namespace, exporter.name, exporter.node);
+        findings.push(match page {
+            Err(reason) => Err(format!("{name} {reason}")),
+            Ok(page) if page.source.is_none() || page.has_old_values => {
+                Err(format!("{name} {}", lack(&page, &[])))
+            }
+            Ok(page) if !page.signals.is_empty() => {
+                Err(format!("{name} reports {}", Vec::from_iter(page.signals).join("; ")))
+            }
+            Ok(page) if page.names_pods() => Ok(format!("{name} reports activity, and names pods")),
+            Ok(_) => Ok(format!("{name} reports activity, and names no pod now")),
+        });
+    }
+    findings
+}
+
 impl Scraper {
     pub(super) fn new(route: Route, interval: Duration) -> Scraper {
-        Scraper { route, interval, energies: BTreeMap::new(), source: None }
+        Scraper {
+            route,
+            interval,
+            energies: BTreeMap::new(),
+            signals: ExporterSignals::default(),
+            source: None,
+        }
     }
 
     /// Takes a sample, within the interval.
@@ -95,6 +123,9 @@ impl Scraper {
         if exporters.is_empty() {
             self.source = None;
         }
+        // Exporters also vanish while the API server is away, and their signals are then found again as old ones.
+        let monitored: BTreeSet<&String> = exporters.iter().map(|exporter| &exporter.node).collect();
+        self.signals.0.retain(|node, _| monitored.contains(node));
         let nodes: BTreeSet<&str> = holders.iter().map(|holder| &*holder.node).collect();
         exporters.retain(|exporter| nodes.contains(exporter.node.as_str()));
         let pages = scrape(self.route.clone(), exporters, self.interval).await;
@@ -103,6 +134,7 @@ impl Scraper {
 
     pub(super) fn attribute(&mut self, mut pages: Pages, holders: &[Holder], now: ClockReading) -> Readings {
         self.energies.retain(|exporter, _| pages.contains_key(exporter));
+        self.take_signals(&pages, TimeMs(now.real_ms));
         for (exporter, result) in &mut pages {
             let Ok(page) = result else { continue };
             self.source = page.source.or(self.source);
@@ -110,7 +142,8 @@ impl Scraper {
                 *result = Err("repeats old values; restart it".to_owned());
             }
         }
-        let mut readings = Readings { source: self.source, ..Readings::default() };
+        let mut readings =
+            Readings { source: self.source, signals: self.signals.clone(), ..Readings::default() };
         for holder in holders {
             let (gpus, problem) = of_holder(&pages, holder);
             // Exporters name a new pod only after their next sample.
@@ -121,6 +154,18 @@ impl Scraper {
             readings.pods.insert(holder.id.clone(), gpus);
         }
         readings
+    }
+
+    fn take_signals(&mut self, pages: &Pages, now: TimeMs) {
+        let mut by_node = BTreeMap::<&str, BTreeSet<&String>>::new();
+        for (exporter, page) in
+            pages.iter().filter_map(|(exporter, page)| Some((exporter, page.as_ref().ok()?)))
+        {
+            by_node.entry(&exporter.node).or_default().extend(&page.signals);
+        }
+        for (node, shown) in by_node {
+            self.signals.update(node, &shown, now);
+        }
     }
 
     fn is_frozen(&mut self, exporter: &Exporter, page: &Page, now_ms: u64) -> bool {

@@ -21,10 +21,14 @@ mod page_tests;
 mod processes;
 mod sample;
 mod series;
+mod signals;
 mod source;
 mod totals_file;
 
+pub(crate) use exporters::{Route, describe as describe_exporters};
 pub(crate) use meter::Meter;
+pub(crate) use processes::pids_of;
 pub(crate) use sample::{Holder, Readings, Round};
+pub(crate) use signals::ExporterSignals;
 pub(crate) use source::Source;
 pub(crate) use totals_file::TotalsFile;

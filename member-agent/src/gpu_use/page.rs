@@ -4,7 +4,7 @@
 //! for a pod in which it finds none, and keeps the whole GPU's value in a line without a pod. All other values are the whole
 //! GPU's, even if their line names a pod.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use muster_model::{IDLE_PERCENT, UseSource};
 
@@ -16,6 +16,7 @@ use super::series::Series;
 pub(super) const STALE_MS: u64 = 120_000;
 /// The most GPUs and slices of one page, and the most shares of them that it may give to pods.
 const DEVICES_MAX: usize = 1_024;
+const SIGNALS_MAX: usize = 8;
 const MIB: f64 = 1_048_576.0;
 /// DCGM marks missing values by numbers far above this.
 const MEMORY_MAX_MIB: f64 = 100_000_000.0;
@@ -37,6 +38,8 @@ pub(super) struct Page {
     pub(super) energy: Option<u128>,
     /// Whether a value was dropped for its timestamp.
     pub(super) has_old_values: bool,
+    /// The signals of broken hardware.
+    pub(super) signals: BTreeSet<String>,
     /// The lines that name a pod.
     places: BTreeMap<Place, Values>,
     /// The lines that name none, by GPU.
@@ -83,6 +86,9 @@ impl Page {
     /// Adds a line. Unknown and malformed lines are passed over.
     pub(super) fn add_line(&mut self, line: &str, now_ms: u64) {
         let Some((name, rest)) = line.split_once('{') else { return };
+        if self.signals.len() < SIGNALS_MAX {
+            self.signals.extend(super::signals::of_line(name, rest));
+        }
         let Some((source, metric)) = metric(name) else { return };
         let Some(mut series) = Series::parse(rest) else { return };
         if name == ENGINE {

@@ -35,13 +35,9 @@ pub(super) fn of_pods(state: &Path, holders: &[Holder]) -> BTreeMap<PodId, PodPr
     // Commands of `kubectl exec` descend from the agent, not from the pod's shim.
     let entered = tree.below(nix::unistd::getpid().as_raw());
     for holder in holders {
-        let folder = state.join("pods").join(holder.id.as_str());
-        let Ok(Some(ShimRecord { shim, .. })) = durable::read_json(&folder, SHIM_FILE) else { continue };
-        let Some(stat) = tree.stats.get(&shim.pid).filter(|stat| stat.start_ticks == shim.start_ticks) else {
-            continue;
-        };
+        let Some((shim, stat)) = tree.shim_of(state, &holder.id) else { continue };
         let mark = format!("{POD_VARIABLE}={}", holder.id);
-        let mut pids = tree.below(shim.pid);
+        let mut pids = tree.below(shim);
         pids.extend(entered.iter().filter(|pid| has_environment(**pid, &mark).unwrap_or(false)));
         pids.sort_unstable();
         pids.dedup();
@@ -52,7 +48,20 @@ pub(super) fn of_pods(state: &Path, holders: &[Holder]) -> BTreeMap<PodId, PodPr
     pods
 }
 
+/// Returns the processes below a pod's shim. Blocks.
+pub(crate) fn pids_of(state: &Path, pod: &PodId) -> Vec<i32> {
+    let tree = Tree::read();
+    tree.shim_of(state, pod).map(|(shim, _)| tree.below(shim)).unwrap_or_default()
+}
+
 impl Tree {
+    /// Returns a pod's shim, unless its pid now belongs to another process.
+    fn shim_of(&self, state: &Path, pod: &PodId) -> Option<(i32, &ProcessStat)> {
+        let ShimRecord { shim, .. } =
+            durable::read_json(&state.join("pods").join(pod.as_str()), SHIM_FILE).ok()??;
+        Some((shim.pid, self.stats.get(&shim.pid).filter(|stat| stat.start_ticks == shim.start_ticks)?))
+    }
+
     fn read() -> Tree {
         let stats: BTreeMap<i32, ProcessStat> = all_processes().into_iter().collect();
         let mut children: BTreeMap<i32, Vec<i32>> = BTreeMap::new();

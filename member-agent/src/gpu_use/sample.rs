@@ -53,6 +53,7 @@ pub(crate) struct Readings {
     /// Why samples are missing, with the next step.
     pub(crate) problem: Option<String>,
     pub(crate) pods: BTreeMap<PodId, Vec<Reading>>,
+    pub(crate) signals: super::signals::ExporterSignals,
 }
 
 impl Reading {
@@ -72,7 +73,7 @@ impl Readings {
             let reading = |gpu: &u32| Reading { gpu: gpu.to_string().into(), percent, ..Reading::default() };
             pods.insert(holder.id.clone(), holder.gpus.iter().map(reading).collect());
         }
-        Readings { source: Some(UseSource::Simulated), problem: None, pods }
+        Readings { source: Some(UseSource::Simulated), pods, ..Readings::default() }
     }
 }
 

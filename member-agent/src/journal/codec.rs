@@ -8,12 +8,12 @@ use muster_member_machine::{
 use muster_model::{
     AttemptOutcome, ContainerExit, DesiredAttempt, Epoch, FinishReason, Incarnation, TimeMs, Uid,
 };
-use muster_proto::federation::pb;
+use muster_proto::federation::{faults_form, pb, read_faults};
 use prost::{Message, Oneof};
 
 #[derive(Clone, PartialEq, Message)]
 struct Stored {
-    #[prost(oneof = "Body", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 120")]
+    #[prost(oneof = "Body", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 120, 460")]
     body: Option<Body>,
 }
 
@@ -39,6 +39,16 @@ enum Body {
     Forgotten(u64),
     #[prost(message, tag = "120")]
     ChildFailed(StoredChildFailure),
+    #[prost(message, tag = "460")]
+    Hung(StoredHang),
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct StoredHang {
+    #[prost(uint64, tag = "1")]
+    epoch: u64,
+    #[prost(message, optional, tag = "2")]
+    hang: Option<muster_proto::log::pb::AttemptFaults>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -211,6 +221,9 @@ pub(crate) fn encode(record: &Record) -> Vec<u8> {
             at_ms: ended.at.0,
             ..store_outcome(*epoch, &ended.outcome, ended.exit_code)
         }),
+        Record::Hung { epoch, hang } => {
+            Body::Hung(StoredHang { epoch: epoch.0, hang: Some(faults_form(hang)) })
+        }
         Record::Taken { epoch } => Body::Taken(epoch.0),
         Record::Forgotten { epoch } => Body::Forgotten(epoch.0),
     };
@@ -222,6 +235,9 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Record, String> {
     Ok(match stored.body.ok_or("a record of a kind that this version does not know")? {
         Body::Life(incarnation) => {
             Record::Life(Incarnation::try_from(incarnation).map_err(|e| e.to_string())?)
+        }
+        Body::Hung(StoredHang { epoch, hang }) => {
+            Record::Hung { epoch: Epoch(epoch), hang: hang.and_then(read_faults).ok_or("hang: is missing")? }
         }
         Body::Seen(seen) => {
             let uid = seen.uid.as_slice().try_into().map_err(|_| "uid: must be 16 bytes")?;

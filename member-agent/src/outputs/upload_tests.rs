@@ -51,6 +51,7 @@ fn spec(pod: &PodId) -> PodSpec {
         service: None,
         given_labels: Vec::new(),
         files: None,
+        gpu_access: crate::backend::GpuAccess::default(),
     }
 }
 

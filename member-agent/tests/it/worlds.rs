@@ -228,6 +228,7 @@ pub fn pod(name: &str, template: Value) -> PodSpec {
         service: None,
         given_labels: Vec::new(),
         files: None,
+        gpu_access: muster_member_agent::backend::GpuAccess::default(),
     }
 }
 

@@ -9,6 +9,9 @@ mod checkpoint_tests;
 #[cfg(test)]
 mod data_tests;
 #[cfg(test)]
+mod fault_tests;
+pub mod faults;
+#[cfg(test)]
 mod growth_tests;
 #[cfg(test)]
 mod history_tests;
@@ -233,25 +236,27 @@ impl Fleet {
         pods: PodCounts,
         completed_indexes: Arc<str>,
     ) -> Option<Answer> {
+        let report = AttemptReport { pods, completed_indexes, ..self.blank_report(key, state)? };
+        let member = self.attempt(key)?.assignment.member.clone();
+        Some(self.commit(Command::ReportAttempts { member, incarnation: AGENT, reports: vec![report] }))
+    }
+
+    fn blank_report(&self, key: &Key, state: ReportedState) -> Option<AttemptReport> {
         let (object, attempt) = self.state.get(key).zip(self.attempt(key))?;
-        let report = AttemptReport {
+        Some(AttemptReport {
             job: object.job_key(),
             uid: object.meta.uid,
             epoch: attempt.epoch,
             state,
-            pods,
-            completed_indexes,
+            pods: PodCounts::default(),
+            completed_indexes: "".into(),
             index_failures: IndexFailures::default(),
             children: ChildProgress::default(),
             waiting: None,
             closed: Vec::new(),
             gpu_use: None,
-        };
-        Some(self.commit(Command::ReportAttempts {
-            member: attempt.assignment.member.clone(),
-            incarnation: AGENT,
-            reports: vec![report],
-        }))
+            faults: None,
+        })
     }
 
     fn commit(&mut self, command: Command) -> Answer {
@@ -290,6 +295,7 @@ fn capacity(member: &str, allocatable: Resources, nodes: u32) -> CapacityChange 
         capabilities: muster_model::Added::default(),
         file_support: muster_model::FileSupport::default(),
         notices: Notices::default(),
+        hardware: muster_model::Added::default(),
     }
 }
 

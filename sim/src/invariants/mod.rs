@@ -90,7 +90,7 @@ use muster_model::{Command, Event, Job, Key, Object, PartitionPolicy, Uid};
 
 use s08_whole_gangs::check_share;
 use s12_legal_transitions::check_transition;
-use s21_allowed_places::{check_data_places, check_place};
+use s21_allowed_places::{check_data_places, check_place, check_quarantine};
 
 /// A promise that was broken.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -201,6 +201,7 @@ impl Checks {
             self.gangs.changed(change, found);
             self.own_word.changed(command, change, found);
             check_place(change, after, found);
+            check_quarantine(command, change, after, found);
             check_transition(change, found);
         }
         check_data_places(events, after, found);

@@ -85,5 +85,6 @@ fn late_report(job: &Key, uid: Uid, epoch: Epoch, at: TimeMs) -> AttemptReport {
         waiting: None,
         closed: Vec::new(),
         gpu_use: None,
+        faults: None,
     }
 }

@@ -1,8 +1,11 @@
 //! S21: sovereignty and data rules hold for every placement. Each grant's placement constraints are rechecked against
 //! the member as of the commit, and datasets reach only the members and the store that `allowedRegions` permits.
+//! No plan uses a quarantined Node, and inferred evidence quarantines none.
 
 use muster_core::State;
-use muster_model::{ContentDigest, Event, Job, Key, MemberName, Object, PlacementSpec, TreePurpose, kinds};
+use muster_model::{
+    Command, ContentDigest, Event, Evidence, Job, Key, MemberName, Object, PlacementSpec, TreePurpose, kinds,
+};
 
 use super::{JobChange, Violation, note};
 
@@ -29,6 +32,32 @@ pub(crate) fn check_place(change: JobChange<'_>, after: &State, found: &mut Vec<
     if !allows_model(spec, job, assignment.gpu_model.as_ref()) {
         let seen = format!("{} was granted GPUs of model {:?}", change.key, assignment.gpu_model);
         note(found, "S21", seen);
+    }
+}
+
+/// Checks the Nodes that a plan adds to a job, and the causes of the quarantines on its member.
+pub(crate) fn check_quarantine(
+    command: &Command,
+    change: JobChange<'_>,
+    after: &State,
+    found: &mut Vec<Violation>,
+) {
+    let Some(attempt) = change.new_job().and_then(|job| job.attempt.as_ref()) else { return };
+    let member = &attempt.assignment.member;
+    let Some(cluster) = after.get(&Key::cluster(member.as_str())).and_then(|object| object.cluster()) else {
+        return;
+    };
+    let before = change.old_job().and_then(|job| job.attempt.as_ref());
+    for (node, record) in cluster.status.health.present() {
+        let Some(cause) = &record.quarantine else { continue };
+        if !matches!(cause.kind, Evidence::Signal | Evidence::Check | Evidence::Administrator) {
+            note(found, "S21", format!("{} is quarantined because {}", record.name, cause.message));
+        }
+        let [had, has] = [before, Some(attempt)]
+            .map(|it| it.is_some_and(|it| it.assignment.claims.iter().any(|claim| claim.node == node)));
+        if has && !had && matches!(command, Command::CommitPlan(_)) {
+            note(found, "S21", format!("{} was granted the quarantined Node {}", change.key, record.name));
+        }
     }
 }
 

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use muster_model::{GpuModel, NodeShape, Resources};
+use muster_model::{GpuModel, NodeShape, NodeSignal, Resources};
 
 /// Nodes of a member.
 pub const NODES: u32 = 3;
@@ -18,6 +18,8 @@ const MOST_GPUS: usize = 4;
 pub struct Hardware {
     gpus: BTreeMap<usize, (u32, u32)>,
     nodes: BTreeMap<usize, u32>,
+    /// What the driver reports about the broken GPUs.
+    pub(crate) signals: BTreeMap<usize, NodeSignal>,
 }
 
 impl Hardware {
@@ -43,6 +45,7 @@ impl Hardware {
     pub(crate) fn repair(&mut self, fault: usize) {
         self.gpus.remove(&fault);
         self.nodes.remove(&fault);
+        self.signals.remove(&fault);
     }
 
     /// Broken GPUs by Node and number.

@@ -159,11 +159,15 @@ impl Member {
             capabilities: muster_model::Added::default(),
             file_support: muster_model::FileSupport::default(),
             notices: muster_model::Notices::default(),
+            hardware: muster_model::Added::default(),
         }
     }
 
     pub(crate) fn capacity(&self) -> CapacityChange {
-        let working = capacity_without(&self.whole_capacity(), &self.hardware.failed_gpus());
+        let mut working = capacity_without(&self.whole_capacity(), &self.hardware.failed_gpus());
+        std::sync::Arc::make_mut(&mut working.hardware)
+            .signals
+            .extend(self.hardware.signals.values().cloned());
         self.notice.iter().fold(working, CapacityChange::under_notice)
     }
 }

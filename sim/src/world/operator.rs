@@ -9,12 +9,13 @@
 //! ```
 
 use muster_consensus::{DriverError, Status};
-use muster_model::{ClusterStatus, Key, TimeMs};
+use muster_model::{ClusterStatus, Key, NodeRuling, TimeMs};
 
 use super::World;
 use super::event::Event;
 use crate::base::{Life, MEMBER_NAMES, MEMBERS, REPLICA_NAMES, REPLICAS};
 use crate::clients::{FOUNDER, joining};
+use crate::fleet::faults::judge;
 use crate::members::Certificate;
 use crate::replicas::Repair;
 
@@ -24,13 +25,14 @@ const LOOKS_EVERY_MS: u64 = 300;
 const LOOKS_AT_MEMBERS_MS: u64 = 5_000;
 
 impl World {
-    /// Rejoins members that are locked out, and resumes a paused pool.
+    /// Rejoins members that are locked out, releases repaired Nodes, and resumes a paused pool.
     pub(crate) fn look_after_members(&mut self) {
         self.queue.push(self.now + LOOKS_AT_MEMBERS_MS, Event::LookAfterMembers);
         // A request in flight may already be the fix.
         let Some(leader) = self.leader().filter(|_| self.clients[FOUNDER].is_idle()) else { return };
         self.resume_pool();
         for member in 0..MEMBERS {
+            self.release_repaired(leader, member);
             let Some(status) = self.status_at(leader, member) else { continue };
             let here = &self.members[member];
             let is_out = !status.admits_certificate(here.certificate.from);
@@ -39,6 +41,21 @@ impl World {
                 self.members[member].rejoins = true;
                 self.rejoin(member);
             }
+        }
+    }
+
+    fn release_repaired(&mut self, leader: usize, member: usize) {
+        let Some(status) = self.status_at(leader, member) else { return };
+        let signals = &self.members[member].hardware.signals;
+        let repaired = status
+            .health
+            .quarantined()
+            .into_iter()
+            .filter(|node| signals.values().all(|it| it.node != *node));
+        let releases: Vec<_> =
+            repaired.map(|node| judge(MEMBER_NAMES[member], node, NodeRuling::Release)).collect();
+        if !releases.is_empty() {
+            self.found(releases);
         }
     }
 

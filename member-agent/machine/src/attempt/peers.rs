@@ -11,7 +11,7 @@ const PEERS_CRASH_WITHIN_MS: u64 = 15 * 60_000;
 
 impl Attempt {
     /// Whether its pods need each other.
-    pub(super) fn is_gang(&self) -> bool {
+    pub(crate) fn is_gang(&self) -> bool {
         self.desired.spec.completion.gang().is_some_and(|ranks| ranks > 1) || self.child_jobs().is_some()
     }
 

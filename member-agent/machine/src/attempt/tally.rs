@@ -58,6 +58,7 @@ impl Attempt {
             *first = serial.min(*first);
         }
         self.live.remove(&serial);
+        self.note_fault(serial, seen);
         let tally = match fate {
             Fate::Nothing => Tally::Nothing,
             Fate::Succeeded => self.count_success(index),
@@ -78,6 +79,14 @@ impl Attempt {
         }
         if let Some(cause) = self.stop_cause(end) {
             return self.fate_of_stopped(pod, end, cause);
+        }
+        if self.is_free_hardware_fault(pod, end) {
+            let rule = self.rules_of(pod).stop(StopCause::Hardware, &[]);
+            return Fate::Failed(Failure {
+                is_excused: rule.is_none(),
+                rule,
+                cause: Some(StopCause::Hardware),
+            });
         }
         if !pod.failed() {
             return Fate::Nothing;
@@ -173,6 +182,9 @@ impl Attempt {
         }
         // The job's policy allows no restart. A stop that never counts then replaces only this pod.
         if failure.is_excused && failure.cause.is_some_and(|cause| !cause.effects().counts) {
+            if failure.cause == Some(StopCause::Hardware) {
+                self.retry = Some(Retry::after(self.retry, run));
+            }
             return Tally::Nothing;
         }
         if failure.backs_off()

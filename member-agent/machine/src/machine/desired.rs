@@ -157,6 +157,7 @@ impl Machine {
         let mut desired = desired.clone();
         // Keep the counts of earlier attempts as first received: the hub's counts now include this attempt's own pods.
         desired.before = attempt.desired.before;
+        desired.faults = attempt.desired.faults;
         desired.completed_indexes = Arc::clone(&attempt.desired.completed_indexes);
         desired.index_failures = attempt.desired.index_failures.clone();
         desired.children = attempt.desired.children.clone();
@@ -175,6 +176,7 @@ impl Machine {
             let live = attempt.live_pods().map(|pod| PodId { epoch: desired.epoch, serial: pod.serial });
             live.for_each(|pod| out.act(Action::ShowPod { pod }));
         }
+        attempt.has_exchanged |= attempt.desired.claims != desired.claims;
         let before = without_body(&attempt.desired);
         attempt.desired = Arc::new(desired);
         let after = without_body(&attempt.desired);

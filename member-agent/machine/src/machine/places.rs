@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use muster_model::{Epoch, JobSpec, NodeShape, PodClaim, Resources, mutant};
+use muster_model::{Epoch, NodeShape, PodClaim, Resources, mutant};
 
 use super::Machine;
 use crate::action::Out;
@@ -26,17 +26,32 @@ enum ShutOut {
 
 impl Machine {
     /// A place claimed for a pod set that no live pod of the attempt takes, with GPUs that are free on its Node.
-    pub(crate) fn free_place(&self, attempt: &Attempt, set: u16) -> Option<(u32, Vec<u32>)> {
+    pub(crate) fn free_place(&self, attempt: &Attempt, set: u16, now: Clock) -> Option<(u32, Vec<u32>)> {
         let of_set = |of: u16| of == set || mutant!(pod_sets_mixed_up);
         let free = attempt.places(|_| true).into_iter().filter(|((of, _), left)| of_set(*of) && *left > 0);
-        free.map(|((of, node), _)| (node, attempt.request_of(of)))
-            .find_map(|(node, request)| Some((node, self.free_gpus(&attempt.desired.spec, node, &request)?)))
+        let usable = free
+            .filter(|((_, node), _)| !(attempt.faults.awaits_answer(*node, now) && self.has_several_nodes()));
+        usable
+            .map(|((of, node), _)| (node, attempt.request_of(of)))
+            .find_map(|(node, request)| Some((node, self.free_gpus(attempt, node, &request)?)))
+    }
+
+    fn has_several_nodes(&self) -> bool {
+        node_shape(&self.capacity.shapes, 1).is_some()
+    }
+
+    /// Returns the places that a retry would rather not use. It uses them all the same if the hub has no others.
+    fn offered_places(&self, attempt: &Attempt, now: Clock) -> Vec<PodClaim> {
+        let has_offer = attempt.faults.offers_any(now) || !attempt.desired.quarantined.is_empty();
+        if has_offer && self.has_several_nodes() { self.closed_places(attempt, now) } else { Vec::new() }
     }
 
     /// Handles an attempt whose pods wait for closed Nodes. If no pod can continue without them, the attempt ends and
     /// the hub finds another member; otherwise the hub is asked to replace those claims.
     pub(crate) fn leave_closed_nodes(&mut self, epoch: Epoch, now: Clock, out: &mut Out) {
         let found = self.attempts.get(&epoch).map_or(ShutOut::Nobody, |attempt| self.shut_out(attempt, now));
+        let offered =
+            self.attempts.get(&epoch).map(|attempt| self.offered_places(attempt, now)).unwrap_or_default();
         let Some(attempt) = self.attempts.get_mut(&epoch) else { return };
         let is_due = match found {
             ShutOut::Nobody => {
@@ -57,7 +72,7 @@ impl Machine {
             ShutOut::Some(closed) if is_due && !mutant!(closed_places_not_told) => {
                 self.tell_closed(epoch, closed)
             }
-            ShutOut::Nobody | ShutOut::All | ShutOut::Some(_) => self.tell_closed(epoch, Vec::new()),
+            ShutOut::Nobody | ShutOut::All | ShutOut::Some(_) => self.tell_closed(epoch, offered),
         }
     }
 
@@ -82,37 +97,37 @@ impl Machine {
             }
         }
         let missing = self.wants_pod(attempt, now);
-        match missing.filter(|index| self.has_no_place(attempt, attempt.set_of(*index))) {
+        match missing.filter(|index| self.has_no_place(attempt, attempt.set_of(*index), now)) {
             Some(index) if !attempt.is_live() || is_missed(index) => ShutOut::All,
             None if !some_wait => ShutOut::Nobody,
-            Some(_) | None => ShutOut::Some(self.closed_places(attempt)),
+            Some(_) | None => ShutOut::Some(self.closed_places(attempt, now)),
         }
     }
 
     /// Whether the scheduler found no Node for a pod, and will find none.
     fn waits_in_vain(&self, attempt: &Attempt, pod: &Pod) -> bool {
         let request = attempt.request_of(attempt.set_of(pod.index));
-        pod.is_unplaced && !self.is_open(&attempt.desired.spec, pod.node, &request)
+        pod.is_unplaced && !self.is_open(attempt, pod.node, &request)
     }
 
     /// Whether a pod of a set has no place, even after the pods that now hold the GPUs have ended.
-    fn has_no_place(&self, attempt: &Attempt, set: u16) -> bool {
+    fn has_no_place(&self, attempt: &Attempt, set: u16, now: Clock) -> bool {
         let free = attempt.places(|_| true).into_iter().filter(|((of, _), left)| *of == set && *left > 0);
         let will_find = free.map(|((_, node), _)| node).any(|node| self.is_sound(attempt, set, node));
-        !will_find && self.free_place(attempt, set).is_none()
+        !will_find && self.free_place(attempt, set, now).is_none()
     }
 
     /// Whether a Node accepts pods of a set, now or once its GPUs are released.
     fn is_sound(&self, attempt: &Attempt, set: u16, node: u32) -> bool {
-        self.is_open(&attempt.desired.spec, node, &attempt.request_of(set))
-            && self.failed_on(node).next().is_none()
+        self.is_open(attempt, node, &attempt.request_of(set)) && self.failed_on(node).next().is_none()
     }
 
-    /// Returns the claims on closed Nodes that are still needed: at most one place per pod that lacks one.
-    fn closed_places(&self, attempt: &Attempt) -> Vec<PodClaim> {
+    /// Returns the claims on closed or offered Nodes that are still needed: at most one place per pod that lacks one.
+    fn closed_places(&self, attempt: &Attempt, now: Clock) -> Vec<PodClaim> {
         let free = attempt.places(|pod| !self.waits_in_vain(attempt, pod));
-        let (open, closed): (Vec<_>, Vec<_>) =
-            free.into_iter().partition(|((set, node), _)| self.is_sound(attempt, *set, *node));
+        let (open, closed): (Vec<_>, Vec<_>) = free.into_iter().partition(|((set, node), _)| {
+            self.is_sound(attempt, *set, *node) && !attempt.faults.offers(*node, now)
+        });
         let sum = |set: u16| open.iter().filter(|((of, _), _)| *of == set).map(|(_, left)| left).sum::<u32>();
         let mut missing = BTreeMap::new();
         for pod in attempt.live_pods().filter(|pod| !self.waits_in_vain(attempt, pod)) {
@@ -129,14 +144,15 @@ impl Machine {
     }
 
     /// Whether a Node could accept this request of a job if it ran none of our other pods.
-    fn is_open(&self, job: &JobSpec, node: u32, request: &Resources) -> bool {
+    fn is_open(&self, attempt: &Attempt, node: u32, request: &Resources) -> bool {
         let shape = node_shape(&self.capacity.shapes, node);
         shape.is_some_and(|shape| shape.takes_pods() && shape.allocatable.holds(request))
-            && self.capacity.node_labels.taints_of(node).all(|taint| job.tolerates(&taint))
+            && self.capacity.node_labels.taints_of(node).all(|taint| attempt.desired.spec.tolerates(&taint))
+            && (!attempt.desired.quarantined.contains(&node) || mutant!(retries_ignore_quarantine))
     }
 
-    fn free_gpus(&self, job: &JobSpec, node: u32, request: &Resources) -> Option<Vec<u32>> {
-        if !self.is_open(job, node, request) {
+    fn free_gpus(&self, attempt: &Attempt, node: u32, request: &Resources) -> Option<Vec<u32>> {
+        if !self.is_open(attempt, node, request) {
             return None;
         }
         if request.gpu_milli == 0 {
@@ -154,7 +170,7 @@ impl Machine {
         // The capacity counts only working GPUs, but failed GPUs keep their numbers in between.
         let working = u32::try_from(shape.allocatable.gpu_milli / 1000).unwrap_or(u32::MAX);
         let count = working.saturating_add(failed.len() as u32);
-        taken.choose(count, request.gpu_milli)
+        taken.choose(count, request.gpu_milli, &self.gpu_links)
     }
 
     fn failed_on(&self, node: u32) -> impl Iterator<Item = u32> + '_ {
@@ -185,22 +201,22 @@ impl Attempt {
         left
     }
 
-    /// Returns live, unscheduled pods whose claim the hub has replaced.
-    pub(crate) fn misplaced(&self) -> impl Iterator<Item = u32> {
-        let mut places = if self.live_pods().any(|pod| pod.is_unplaced) {
-            self.places(|pod| !pod.is_unplaced)
-        } else {
-            BTreeMap::new()
-        };
-        let unplaced = self.live_pods().filter(|pod| pod.is_unplaced);
-        unplaced
-            .filter(move |pod| {
-                let left = places.entry((self.set_of(pod.index), pod.node)).or_insert(0);
-                let is_misplaced = *left == 0;
-                *left = left.saturating_sub(1);
-                is_misplaced
-            })
-            .map(|pod| pod.serial)
+    /// Returns live pods whose claim the hub has replaced: unscheduled ones, and those that started while it did so.
+    pub(crate) fn misplaced(&self) -> Vec<u32> {
+        if !self.has_exchanged && !self.live_pods().any(|pod| pod.is_unplaced) {
+            return Vec::new();
+        }
+        let mut places = self.places(|_| false);
+        let mut pods: Vec<&Pod> = self.live_pods().collect();
+        pods.sort_by_key(|pod| pod.is_unplaced);
+        let mut misplaced = Vec::new();
+        for pod in pods {
+            match places.get_mut(&(self.set_of(pod.index), pod.node)).filter(|left| **left > 0) {
+                Some(left) => *left -= 1,
+                None => misplaced.push(pod.serial),
+            }
+        }
+        misplaced
     }
 
     /// Returns how many pods of a set may run concurrently now.

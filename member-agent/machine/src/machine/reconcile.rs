@@ -146,7 +146,7 @@ impl Machine {
     fn next_pod(&self, epoch: Epoch, now: Clock) -> Option<PodRecord> {
         let attempt = self.attempts.get(&epoch)?;
         let index = self.wants_pod(attempt, now)?;
-        let (node, gpus) = self.free_place(attempt, attempt.set_of(index))?;
+        let (node, gpus) = self.free_place(attempt, attempt.set_of(index), now)?;
         let serial = attempt.pods.last_key_value().map_or(0, |(last, _)| last + 1);
         let generation = attempt.generation;
         let limit = attempt.desired.spec.rules.backoff_limit_per_index;

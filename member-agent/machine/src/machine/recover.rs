@@ -69,6 +69,9 @@ impl Machine {
                     attempt.take_child_failure(failure);
                 }
             }
+            Record::Hung { epoch, hang } => {
+                self.attempts.entry(epoch).and_modify(|attempt| attempt.faults.hang = Some(hang));
+            }
             Record::Ending { epoch, ending } => self.replay_phase(epoch, Phase::Ending(ending)),
             Record::Ended { epoch, ended } => self.replay_phase(epoch, Phase::Ended(ended)),
             Record::Taken { epoch } => {
@@ -122,6 +125,7 @@ fn snapshot_attempt(attempt: &Attempt, records: &mut Vec<Record>) {
     let mut ends: Vec<_> = ended.chain(failures).collect();
     ends.sort_by_key(|(order, _)| *order);
     records.extend(ends.into_iter().map(|(_, record)| record));
+    records.extend(attempt.faults.hang.clone().map(|hang| Record::Hung { epoch, hang }));
     match &attempt.phase {
         Phase::Active => {}
         Phase::Ending(ending) => records.push(Record::Ending { epoch, ending: ending.clone() }),

@@ -2,6 +2,7 @@
 
 mod acceptance;
 mod children;
+mod faults;
 mod fences;
 mod fetch;
 mod gangs;

@@ -48,6 +48,7 @@ pub fn capacity(boot: u128) -> CapacityChange {
         capabilities: muster_model::Added::default(),
         file_support: muster_model::FileSupport::default(),
         notices: muster_model::Notices::default(),
+        hardware: muster_model::Added::default(),
     }
 }
 
@@ -83,6 +84,8 @@ pub fn desired(epoch: u64, pods: u32, completions: Option<u32>) -> DesiredAttemp
         checkpoint: None,
         data: vec![],
         direct_data: Vec::new(),
+        faults: muster_model::FaultCounts::default(),
+        quarantined: Vec::new(),
     }
 }
 
@@ -306,6 +309,7 @@ fn describe_record(record: &Record) -> String {
         }
         Record::Ending { epoch, ending } => format!("ending {} {}", epoch.0, outcome(&ending.outcome)),
         Record::Ended { epoch, .. } => format!("ended {}", epoch.0),
+        Record::Hung { epoch, .. } => format!("hung {}", epoch.0),
         Record::Taken { epoch } => format!("taken {}", epoch.0),
         Record::Forgotten { epoch } => format!("forgotten {}", epoch.0),
     }

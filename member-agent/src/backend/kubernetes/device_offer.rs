@@ -8,6 +8,7 @@ use muster_model::{DEVICE_CLASS, GPU_RESOURCES, GpuModel, device_keys};
 use serde_json::json;
 
 use super::claim_templates::short_hash;
+use super::device_counters::Counters;
 
 /// Driver, pool and name.
 pub(super) type DeviceId = (String, String, String);
@@ -19,6 +20,7 @@ pub(super) struct Listed {
     pub(super) device: Device,
     pub(super) classes: BTreeSet<String>,
     pub(super) is_tainted: bool,
+    pub(super) consumes: Counters,
 }
 
 /// A Node's free devices of one kind.
@@ -39,6 +41,7 @@ impl Offer {
         all: &[Listed],
         resources: &BTreeMap<&str, String>,
         held: &BTreeSet<&DeviceId>,
+        counters: &mut Counters,
     ) -> Option<Offer> {
         let (resource, chosen) = match by_resource(all, resources) {
             Some((resource, chosen)) => (Some(resource), chosen),
@@ -61,7 +64,12 @@ impl Offer {
         if let Some(product) = product.filter(|_| model.starts_with(DEVICE_CLASS)) {
             labels.push((device_keys::PRODUCT.into(), product.into()));
         }
-        let free = chosen.iter().filter(|one| !one.is_tainted && !held.contains(&one.id));
+        for one in all.iter().filter(|one| held.contains(&one.id)) {
+            counters.take(&one.consumes);
+        }
+        let free = chosen
+            .iter()
+            .filter(|one| !one.is_tainted && !held.contains(&one.id) && counters.take(&one.consumes));
         let resource = resource.map(str::to_owned);
         Some(Offer { resource, count: free.count() as u64, model: GpuModel::new(model), labels })
     }
@@ -88,7 +96,7 @@ fn largest_group_of_gpus(all: &[Listed]) -> Option<Vec<&Listed>> {
     for one in all.iter().filter(|one| one.device.is_gpu()) {
         groups.entry((one.device.product(), &one.classes)).or_default().push(one);
     }
-    groups.into_values().max_by_key(|group| (group[0].device.profile().is_none(), group.len()))
+    groups.into_values().max_by_key(|group| (!group[0].device.is_partition(), group.len()))
 }
 
 /// A selector that accepts the common values accepts each device, so any of them will do for a claim.
@@ -113,11 +121,12 @@ mod tests {
             device: Device::read(driver, &json!({"attributes": attributes})).anonymous(),
             classes: ["any".to_owned()].into(),
             is_tainted: false,
+            consumes: Counters::default(),
         }
     }
 
     fn for_claims(all: &[Listed]) -> Option<Offer> {
-        Offer::of(all, &BTreeMap::new(), &BTreeSet::new())
+        Offer::of(all, &BTreeMap::new(), &BTreeSet::new(), &mut Counters::default())
     }
 
     #[test]
@@ -136,10 +145,45 @@ mod tests {
     }
 
     #[test]
+    fn devices_that_overlap_count_only_as_far_as_their_counters_reach() {
+        let memory = |amount: &str| json!({"memory": {"value": amount}});
+        let pool = json!({"name": "pool", "generation": 1, "resourceSliceCount": 1});
+        let slice = json!({"driver": "gpu.example", "pool": pool, "sharedCounters": [{"name": "gpu", "counters": memory("80Gi")}]});
+        let slice = serde_json::from_value(slice).unwrap();
+        let mut counters = Counters::default();
+        counters.declare(&slice);
+        let all = ["a", "b", "c", "whole"].map(|name| {
+        let (profile, amount) = if name == "whole" { (None, "80Gi") } else { (Some("3g.40gb"), "40Gi") };
+        let device = json!({"name": name, "consumesCounters": [{"counterSet": "gpu", "counters": memory(amount)}]});
+        Listed { consumes: Counters::of_device(&slice, &serde_json::from_value(device).unwrap()), ..listed(name, "gpu.example", profile) }
+    });
+        let count = |all, held| Offer::of(all, &BTreeMap::new(), &held, &mut counters.clone()).unwrap().count;
+        assert_eq!(count(&all[..3], [].into()), 2);
+        assert_eq!(count(&all, [].into()), 1);
+        assert_eq!(count(&all, [&all[0].id].into()), 0, "another scheduler's slice blocks the whole GPU");
+    }
+
+    #[test]
+    fn amds_gpus_and_partitions_are_offered_as_different_models() {
+        let models = ["amdgpu", "amdgpu-partition"].map(|kind| {
+        let attributes = json!({"type": {"string": kind}, "productName": {"string": "MI300X"}, "partitionProfile": {"string": "cpx"}});
+        let device = Device::read("gpu.amd.com", &json!({"attributes": attributes}));
+        for_claims(&[Listed { device, ..listed("a", "gpu.amd.com", None) }]).unwrap().model.to_string()
+    });
+        assert_eq!(models, ["MI300X", "MI300X-cpx"]);
+    }
+
+    #[test]
     fn gpus_that_pods_request_by_their_class_keep_its_resource_as_their_model() {
         let resource = format!("{DEVICE_CLASS}any");
         let resources = BTreeMap::from([("any", resource.clone())]);
-        let offer = Offer::of(&[listed("a", "gpu.example", None)], &resources, &BTreeSet::new()).unwrap();
+        let offer = Offer::of(
+            &[listed("a", "gpu.example", None)],
+            &resources,
+            &BTreeSet::new(),
+            &mut Counters::default(),
+        )
+        .unwrap();
         assert_eq!(offer.model.as_str(), resource);
         assert_eq!(offer.labels[1..], [(device_keys::PRODUCT.into(), "NVIDIA-H100".into())]);
     }

@@ -15,6 +15,7 @@ use k8s_openapi::api::resource::v1::ResourceSlice;
 use muster_devices::{Device, Selectors};
 use muster_model::{DEVICE_CLASS, device_keys};
 
+use super::device_counters::Counters;
 use super::device_offer::{DeviceId, Listed, Offer};
 
 /// The cluster's device classes, slices and claims.
@@ -26,6 +27,7 @@ pub(super) struct Devices {
     /// The devices by Node, with the results of the selectors.
     listed: BTreeMap<String, Vec<Listed>>,
     by_node: BTreeMap<String, Offer>,
+    counters: Counters,
     /// The first selector error of each class in the last count. Only changes are logged.
     errors: BTreeMap<String, String>,
     pub(super) support: Support,
@@ -83,8 +85,10 @@ impl Devices {
             *generation = spec.pool.generation.max(*generation);
         }
         let (mut listed, mut errors) = (BTreeMap::<String, Vec<Listed>>::new(), BTreeMap::new());
+        let mut counters = Counters::default();
         let specs = self.slices.values().map(|slice| &slice.spec);
         for spec in specs.filter(|spec| newest[&(&spec.driver, &spec.pool.name)] == spec.pool.generation) {
+            counters.declare(spec);
             for device in spec.devices.iter().flatten() {
                 let Some(node) = device.node_name.as_ref().or(spec.node_name.as_ref()) else { continue };
                 let read = Device::read(&spec.driver, &serde_json::json!(device));
@@ -95,12 +99,14 @@ impl Devices {
                 listed.entry(node.clone()).or_default().push(Listed {
                     id: (spec.driver.clone(), spec.pool.name.clone(), device.name.clone()),
                     device: read.anonymous(),
+                    consumes: Counters::of_device(spec, device),
                     classes,
                     is_tainted: device.taints.iter().flatten().any(|taint| taint.effect != "None"),
                 });
             }
         }
         self.listed = listed;
+        self.counters = counters;
         self.log_new(errors);
         self.count_free();
         true
@@ -110,10 +116,10 @@ impl Devices {
     pub(super) fn count_free(&mut self) -> bool {
         let resources = self.resources();
         let held: BTreeSet<&DeviceId> = self.claimed.values().flatten().collect();
-        let offers = self
-            .listed
-            .iter()
-            .filter_map(|(node, all)| Some((node.clone(), Offer::of(all, &resources, &held)?)));
+        let mut counters = self.counters.clone();
+        let offers = self.listed.iter().filter_map(|(node, all)| {
+            Some((node.clone(), Offer::of(all, &resources, &held, &mut counters)?))
+        });
         let by_node: BTreeMap<String, Offer> = offers.collect();
         let is_new = self.by_node != by_node;
         self.by_node = by_node;

@@ -42,6 +42,7 @@ pub(super) fn pod() -> PodSpec {
         service: None,
         given_labels: Vec::new(),
         files: None,
+        gpu_access: crate::backend::GpuAccess::default(),
     }
 }
 

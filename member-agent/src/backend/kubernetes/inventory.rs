@@ -13,7 +13,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use muster_model::node_keys::{HOSTNAME, NAME};
-use muster_model::{IndexSet, NodeLabel, NodeLabels, NodeShape, Notice, Notices, PodRoom, Resources, Taint};
+use muster_model::{
+    Hardware, IndexSet, NodeLabel, NodeLabels, NodeShape, NodeSignal, Notice, Notices, PodRoom, Resources,
+    Taint,
+};
 use tokio::sync::watch;
 
 use super::node::NodeView;
@@ -45,6 +48,7 @@ pub struct ClusterNodes {
     pub shapes: Vec<NodeShape>,
     pub labels: NodeLabels,
     pub notices: Notices,
+    pub hardware: Arc<Hardware>,
 }
 
 /// The positions and labels of the Nodes.
@@ -86,7 +90,12 @@ impl Inventory {
             places.labels = (relabelled, labels);
         }
         let (shapes, notices) = (shapes(&places.names, &nodes), notices(&places.names, &nodes));
-        Ok(ClusterNodes { shapes, labels: places.labels.1.clone(), notices })
+        Ok(ClusterNodes {
+            hardware: hardware(&places.names, &nodes),
+            shapes,
+            labels: places.labels.1.clone(),
+            notices,
+        })
     }
 
     /// Returns why no Node can start pods, or an empty string if there is no problem.
@@ -150,6 +159,11 @@ fn notices(places: &[String], nodes: &BTreeMap<String, NodeView>) -> Notices {
     Notices((0..).zip(places).filter_map(of_place).collect())
 }
 
+fn hardware(places: &[String], nodes: &BTreeMap<String, NodeView>) -> Arc<Hardware> {
+    let of_place = |(node, name)| Some(NodeSignal { node, ..nodes.get::<String>(name)?.signal.clone()? });
+    Arc::new(Hardware { driver: None, signals: (0..).zip(places).filter_map(of_place).collect() })
+}
+
 /// The labels of the Nodes at these places.
 fn labels(places: &[String], nodes: &BTreeMap<String, NodeView>) -> NodeLabels {
     let (name_key, names) = (Arc::from(NAME), distinct_names(places, nodes));
@@ -206,6 +220,7 @@ mod tests {
             allocatable: Resources { gpu_milli: gpus * 1000, cpu_milli: 8_000, memory_bytes: 1 << 30 },
             pods: PodRoom(Some(110)),
             failed: 0,
+            signal: None,
             closed: closed.map(str::to_owned),
             is_down: false,
             notice: None,

@@ -7,8 +7,8 @@ use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use muster_model::quantity::units;
 use muster_model::{
-    GPU_RESOURCES, GpuModel, Notice, PodRoom, Resources, Taint, TaintEffect, gpu_product, is_device,
-    is_extended, resource_label,
+    GPU_RESOURCES, GpuModel, NodeSignal, Notice, PodRoom, Resources, Taint, TaintEffect, gpu_product,
+    is_device, is_extended, resource_label,
 };
 
 use super::device_offer::Offer;
@@ -41,6 +41,8 @@ const NO_KUBELET: &str = "its kubelet does not report";
 const SHUTTING_DOWN: &str = "it is shutting down";
 /// The start of the reason for a Node under pressure.
 const SHORT_OF: &str = "it is short of";
+/// The start of the reason for a Node that a health monitor reports as broken.
+const REPORTS: &str = "it reports";
 
 /// The current state of a Node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,6 +66,8 @@ pub(super) struct NodeView {
     pub(super) is_down: bool,
     /// The announcement that the machine will be taken back.
     pub(super) notice: Option<Notice>,
+    /// A health monitor's report that the machine is broken.
+    pub(super) signal: Option<NodeSignal>,
     /// The Node's labels, followed by its tolerable taints and uncounted resources encoded as labels.
     pub(super) labels: Labels,
 }
@@ -101,9 +105,10 @@ impl NodeView {
         self.closed.as_deref() == Some(SHUTTING_DOWN)
     }
 
-    /// Whether the Node is being emptied or is down. Pressure closes a Node too, but that passes.
+    /// Whether the Node is being emptied or is down. Pressure and signals close a Node too, but end no pod.
     pub(super) fn is_leaving(&self) -> bool {
-        self.notice.is_some() || self.closed.as_ref().is_some_and(|why| !why.starts_with(SHORT_OF))
+        self.notice.is_some()
+            || self.closed.as_ref().is_some_and(|why| !why.starts_with(SHORT_OF) && !why.starts_with(REPORTS))
     }
 
     pub(super) fn has_final_notice(&self) -> bool {
@@ -114,6 +119,7 @@ impl NodeView {
         let allocatable = node.status.as_ref().and_then(|status| status.allocatable.as_ref());
         let device = device(node);
         let notice = notices::of_node(node);
+        let signal = super::conditions::signal(node);
         let capacity = node.status.as_ref().and_then(|status| status.capacity.as_ref());
         let devices = |list: Option<&BTreeMap<String, Quantity>>| {
             let list = list.map(of_list).unwrap_or_default();
@@ -142,7 +148,10 @@ impl NodeView {
                 .chain(other_resources(node, device.as_deref()))
                 .collect(),
             device,
-            closed: closed(node).or_else(|| notice.as_ref().map(|notice| notice.cause.to_string())),
+            closed: closed(node)
+                .or_else(|| notice.as_ref().map(|notice| notice.cause.to_string()))
+                .or_else(|| signal.as_ref().map(|signal| format!("{REPORTS} {}", signal.message))),
+            signal,
             notice,
             is_down: ready(node) != Some("True") && taints(node).any(|taint| *taint.key == *OUT_OF_SERVICE),
         }

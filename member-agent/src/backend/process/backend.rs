@@ -15,6 +15,8 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use muster_files::live::Folder;
 use muster_model::{Capabilities, Capability};
+use nix::sched::{CpuSet, sched_getaffinity, sched_setaffinity};
+use nix::unistd::Pid;
 use tokio::io::AsyncWriteExt;
 
 use super::changes::ChangeWatch;
@@ -193,7 +195,7 @@ impl ProcessBackend {
             (std::mem::take(&mut plan.warnings), std::mem::take(&mut plan.confidential));
         if let Ok(dir) = self.folders.existing(&pod.id) {
             self.open.add(&pod.id);
-            return Ok(Prepared { dir, warnings, confidential, ports });
+            return Ok(Prepared { dir, warnings, confidential, ports, cpus: pinned_cpus(pod) });
         }
         check_pod_security(pod)?;
         if pod.fence.is_some_and(|grant| is_due(grant, plan.grace_ms)) {
@@ -209,7 +211,7 @@ impl ProcessBackend {
         spec.datasets.extend(cache);
         let dir = self.folders.create(&pod.id, &spec)?;
         self.open.add(&pod.id);
-        Ok(Prepared { dir, warnings, confidential, ports })
+        Ok(Prepared { dir, warnings, confidential, ports, cpus: pinned_cpus(pod) })
     }
 
     /// Returns the folder of the pod's cache, if it wants one. A cache that cannot be used costs time, but fails no job.
@@ -297,6 +299,10 @@ impl ProcessBackend {
         // SAFETY: between fork and exec the closure makes system calls on values that were made before; `ports` holds the
         // descriptors open until then.
         unsafe { launcher.pre_exec(move || close_others_on_exec().and_then(|()| keep_on_exec(&kept))) };
+        if let Some(cpus) = prepared.cpus {
+            // SAFETY: the closure makes one system call on a value that it owns.
+            unsafe { launcher.pre_exec(move || Ok(sched_setaffinity(Pid::from_raw(0), &cpus)?)) };
+        }
         let mut launcher = launcher.spawn().map_err(system("execute the shim"))?;
         let input = launcher.stdin.take();
         let launched = async {
@@ -449,6 +455,17 @@ struct Prepared {
     confidential: Confidential,
     /// The attempt's reserved ports.
     ports: Vec<Port>,
+    cpus: Option<CpuSet>,
+}
+
+/// Returns those of a pod's CPUs that the agent may use itself, or `None` if the pod is not pinned to any.
+fn pinned_cpus(pod: &PodSpec) -> Option<CpuSet> {
+    let allowed = sched_getaffinity(Pid::from_raw(0)).ok()?;
+    let mut cpus = CpuSet::new();
+    for cpu in pod.gpu_access.cpus.iter().filter(|cpu| allowed.is_set(**cpu) == Ok(true)) {
+        cpus.set(*cpu).ok()?;
+    }
+    (cpus != CpuSet::new()).then_some(cpus)
 }
 
 fn is_due(grant: FenceGrant, grace_ms: u64) -> bool {

@@ -65,6 +65,11 @@ fn own_variables(pod: &PodSpec) -> BTreeMap<String, String> {
         // Empty hides every GPU: one that was not assigned must not be used.
         ("CUDA_VISIBLE_DEVICES".to_owned(), identity.gpus.join(",")),
     ]);
+    if !pod.gpu_access.uuids.is_empty() {
+        // The indexes are NVML's. By default CUDA counts the fastest GPU first.
+        own.insert("CUDA_DEVICE_ORDER".to_owned(), "PCI_BUS_ID".to_owned());
+        own.insert("MUSTER_GPU_UUIDS".to_owned(), pod.gpu_access.uuids.join(","));
+    }
     if let Some(index) = identity.index {
         own.insert("JOB_COMPLETION_INDEX".to_owned(), index.to_string());
     }

@@ -30,6 +30,7 @@ fn pod(spec: &Value) -> PodSpec {
         service: None,
         given_labels: Vec::new(),
         files: None,
+        gpu_access: crate::backend::GpuAccess::default(),
     }
 }
 

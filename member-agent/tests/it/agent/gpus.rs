@@ -51,7 +51,10 @@ impl Machine {
     /// A job that writes down which GPUs it got.
     fn job(&self, epoch: u64, gpus: u64, then: &str) -> DesiredAttempt {
         let file = self.0.path().join(epoch.to_string());
-        let script = format!("echo $CUDA_VISIBLE_DEVICES > {0}.new; mv {0}.new {0}; {then}", file.display());
+        let script = format!(
+            "echo $CUDA_VISIBLE_DEVICES $MUSTER_GPU_UUIDS > {0}.new; mv {0}.new {0}; {then}",
+            file.display()
+        );
         let mut job = job(epoch, &shell(&script));
         job.uid = Uid(u128::from(epoch) << 112);
         job.requests = vec![Resources { gpu_milli: gpus * 1000, ..Resources::default() }];
@@ -71,7 +74,7 @@ fn gpus(seen: &Seen) -> Option<(Option<&str>, u64)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_gpu_is_offered_by_itself_and_jobs_get_uuids() {
+async fn each_gpu_is_offered_by_itself_and_jobs_get_uuids_if_indexes_are_uncertain() {
     let machine = Machine::new(&[
         ("GPU-t", "Tesla T4", "ok"),
         ("GPU-a", A100, "ok"),
@@ -84,7 +87,7 @@ async fn each_gpu_is_offered_by_itself_and_jobs_get_uuids() {
     let seen = hub.until("a hello", |seen| !seen.hellos.is_empty()).await;
     assert_eq!(gpus(&seen), Some((Some("NVIDIA-A100-SXM4-80GB"), 2)));
     hub.want(vec![machine.job(7, 2, "")]).await;
-    assert_eq!(machine.gpus_of(&hub, 7).await, "GPU-a,GPU-d");
+    assert_eq!(machine.gpus_of(&hub, 7).await, "GPU-a,GPU-d GPU-a,GPU-d");
     agent.stop().await;
 }
 
@@ -105,12 +108,12 @@ async fn a_restarted_agent_keeps_the_gpus_of_running_pods() {
     let agent = machine.agent(&hub);
     let (first, second) = (machine.job(7, 1, "exec sleep 600"), machine.job(8, 1, ""));
     hub.want(vec![first.clone()]).await;
-    assert_eq!(machine.gpus_of(&hub, 7).await, "GPU-a");
+    assert_eq!(machine.gpus_of(&hub, 7).await, "0 GPU-a");
     agent.kill().await;
     machine.has(&[("GPU-b", A100, "ok"), ("GPU-a", A100, "ok")]);
     let agent = machine.agent(&hub);
     hub.want(vec![first, second]).await;
-    assert_eq!(machine.gpus_of(&hub, 8).await, "GPU-b");
+    assert_eq!(machine.gpus_of(&hub, 8).await, "0 GPU-b");
     agent.stop().await;
 }
 
@@ -131,6 +134,23 @@ async fn errors_count_for_as_long_as_the_agent_lives_and_a_lost_driver_may_come_
     // The first GPU's ECC counts persist across later checks.
     machine.has(&[("GPU-a", A100, "ecc"), ("GPU-b", A100, "ecc")]);
     hub.until("none is left", has(0)).await;
+    agent.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn events_of_hardware_are_signals_even_in_a_flood_of_others() {
+    let machine = Machine::new(&[("GPU-a", A100, "ok"), ("GPU-b", A100, "ok")]);
+    let hub = TestHub::start(HUB).await;
+    let agent = machine.agent(&hub);
+    let harmless = "0 13\n0 31\n0 43\n0 45\n0 94\n0 999\n".repeat(200);
+    std::fs::write(machine.0.path().join("events"), harmless + "1 79\n1 79\n0 0\n").unwrap();
+    let seen = hub
+        .until("two signals", |seen| seen.capacity.as_ref().is_some_and(|it| it.hardware.signals.len() > 1))
+        .await;
+    let hardware = seen.capacity.unwrap().hardware;
+    let messages: Vec<&str> = hardware.signals.iter().map(|signal| &*signal.message).collect();
+    assert_eq!(messages, ["XID 79 on GPU 1: it has fallen off the bus", "uncorrected ECC errors on GPU 0"]);
+    assert_eq!(hardware.driver.as_ref().unwrap().to_string(), "580.0 (simulated) (CUDA 13.0)");
     agent.stop().await;
 }
 

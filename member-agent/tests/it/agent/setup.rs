@@ -36,7 +36,14 @@ pub fn config(state: &Path, hub: &TestHub, backend: Backend) -> AgentConfig {
         on_shutdown: muster_member_agent::OnShutdown::StopPods,
         name: "m".to_owned(),
         state: state.to_owned(),
-        entry: Some(MemberEntry { spec, asks_nodes: false, nodes, cache_bytes: None, shared_disk: None }),
+        entry: Some(MemberEntry {
+            spec,
+            asks_nodes: false,
+            nodes,
+            cache_bytes: None,
+            shared_disk: None,
+            pins_cpus: false,
+        }),
         join: Some(JoinInfo {
             url: format!("https://{}", hub.address),
             token: TOKEN.to_owned(),
@@ -121,6 +128,8 @@ pub fn job(epoch: u64, template: &str) -> DesiredAttempt {
         checkpoint: None,
         data: vec![],
         direct_data: Vec::new(),
+        faults: muster_model::FaultCounts::default(),
+        quarantined: Vec::new(),
     }
 }
 

@@ -3,6 +3,9 @@
 //   UUID;NAME;STATE     STATE: ok, unopenable, mig, ecc, or the activity of a sound GPU in percent, as COMPUTE or COMPUTE+DECODER
 //
 // The lines of the file `processes` are the processes on every GPU: PID PERCENT
+// Each line that is added to the file `events` is one event: INDEX XID, where XID 0 is a double-bit ECC error.
+// GPUs whose indexes differ by 3 share an NVLink, and by 2 a PCIe switch. All are near the CPU in the file `cpu`.
+// Names, types and numbers follow nvml.h of CUDA 12.
 //
 // As with the real library, the memory query is not supported by GPUs that share the machine's memory (here: GB10), errors are
 // counted only while a client is there, and the counts go with the last client.
@@ -13,8 +16,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 enum { SUCCESS = 0, UNINITIALIZED = 1, NOT_SUPPORTED = 3, NOT_FOUND = 6, TOO_SMALL = 7, DRIVER_NOT_LOADED = 9, UNKNOWN = 999 };
+enum { TIMEOUT = 10 };
+enum { EVENT_DOUBLE_BIT_ECC = 0x2, EVENT_XID = 0x8 };
+enum { P2P_INDEX_NVLINK = 2, P2P_OK = 0, P2P_NOT_SUPPORTED = 5 };
+enum { TOPOLOGY_SINGLE = 10, TOPOLOGY_SYSTEM = 50 };
 enum { MAX = 16 };
 
 struct gpu {
@@ -167,4 +175,78 @@ int nvmlDeviceGetTotalEccErrors(struct gpu *device, int type, int counter, unsig
     if (strstr(device->name, "GB10")) return NOT_SUPPORTED;
     *errors = !strcmp(device->state, "ecc") && !device->old_errors;
     return SUCCESS;
+}
+
+int nvmlSystemGetCudaDriverVersion_v2(int *version) {
+    *version = 13000;
+    return SUCCESS;
+}
+
+int nvmlDeviceGetP2PStatus(struct gpu *one, struct gpu *other, int capability, int *status) {
+    *status = capability != P2P_INDEX_NVLINK || labs(one - other) == 3 ? P2P_OK : P2P_NOT_SUPPORTED;
+    return SUCCESS;
+}
+
+int nvmlDeviceGetTopologyCommonAncestor(struct gpu *one, struct gpu *other, int *level) {
+    *level = labs(one - other) == 2 ? TOPOLOGY_SINGLE : TOPOLOGY_SYSTEM;
+    return SUCCESS;
+}
+
+int nvmlDeviceGetCpuAffinity(struct gpu *device, unsigned words, unsigned long *set) {
+    (void)device;
+    FILE *file = open_beside("cpu");
+    if (!file) return NOT_SUPPORTED;
+    unsigned cpu, bits = 8 * sizeof *set;
+    memset(set, 0, words * sizeof *set);
+    if (fscanf(file, "%u", &cpu) == 1 && cpu / bits < words) set[cpu / bits] = 1UL << cpu % bits;
+    fclose(file);
+    return SUCCESS;
+}
+
+struct event_set {
+    unsigned long long types[MAX];
+    long offset;
+};
+
+struct event {
+    struct gpu *device;
+    unsigned long long type, data;
+    unsigned gpu_instance, compute_instance;
+};
+
+int nvmlEventSetCreate(struct event_set **set) {
+    *set = calloc(1, sizeof **set);
+    return SUCCESS;
+}
+
+int nvmlEventSetFree(struct event_set *set) {
+    free(set);
+    return SUCCESS;
+}
+
+int nvmlDeviceGetSupportedEventTypes(struct gpu *device, unsigned long long *types) {
+    *types = strstr(device->name, "GB10") ? EVENT_XID : EVENT_XID | EVENT_DOUBLE_BIT_ECC;
+    return SUCCESS;
+}
+
+int nvmlDeviceRegisterEvents(struct gpu *device, unsigned long long types, struct event_set *set) {
+    unsigned long long supported;
+    nvmlDeviceGetSupportedEventTypes(device, &supported);
+    if (types & ~supported) return NOT_SUPPORTED;
+    set->types[device - gpus] |= types;
+    return SUCCESS;
+}
+
+int nvmlEventSetWait_v2(struct event_set *set, struct event *event, unsigned timeout_ms) {
+    FILE *file = open_beside("events");
+    unsigned index, xid;
+    int has_one = file && !fseek(file, set->offset, SEEK_SET) && fscanf(file, "%u %u", &index, &xid) == 2;
+    if (has_one) set->offset = ftell(file);
+    if (file) fclose(file);
+    if (!has_one) {
+        usleep(timeout_ms * 1000);
+        return TIMEOUT;
+    }
+    *event = (struct event){&gpus[index], xid ? EVENT_XID : EVENT_DOUBLE_BIT_ECC, xid, ~0U, ~0U};
+    return set->types[index] & event->type ? SUCCESS : TIMEOUT;
 }

@@ -1,7 +1,7 @@
 //! Faults of GPUs, Nodes and whole machines, which temporarily reduce a member's capacity.
 
 use muster_member_machine::{EndReason, PodId};
-use muster_model::{Notice, TimeMs};
+use muster_model::{NodeSignal, Notice, TimeMs};
 
 use super::target::Target;
 use super::undo::Undo;
@@ -43,6 +43,14 @@ impl World {
         let here = &mut self.members[target.member];
         if here.agent.is_none() || !here.hardware.break_gpu(target.number, node, gpu) {
             return None;
+        }
+        // Some GPUs fail without a word from the driver.
+        if target.random.chance(700) {
+            let since = TimeMs(self.hosts[member_host(target.member)].clock.real(self.now));
+            let message = format!("XID 79 on GPU {gpu}").into();
+            here.hardware
+                .signals
+                .insert(target.number, NodeSignal { node, message, since, may_be_old: false });
         }
         let on_it = |id: &PodId| {
             here.pods.get(id).is_some_and(|pod| pod.is_on(node) && pod.start.gpus.contains(&gpu))

@@ -28,6 +28,7 @@ fn pod() -> PodSpec {
         service: None,
         given_labels: Vec::new(),
         files: None,
+        gpu_access: crate::backend::GpuAccess::default(),
     }
 }
 

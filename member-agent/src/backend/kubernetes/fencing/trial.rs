@@ -72,6 +72,7 @@ impl Trial {
             service: None,
             given_labels: Vec::new(),
             files: None,
+            gpu_access: crate::backend::GpuAccess::default(),
         }
     }
 }

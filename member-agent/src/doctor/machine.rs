@@ -1,0 +1,91 @@
+//! Examines this machine as a process member.
+
+use std::path::{Path, PathBuf};
+
+use muster_member_machine::{GpuLink, GpuLinks};
+use muster_model::IndexSet;
+
+use super::{Finding, job};
+use crate::backend::Backend;
+use crate::backend::process::{ProcessBackend, ProcessConfig, ShimCommand};
+use crate::gpus::MachineGpus;
+use crate::shim::isolation::IsolationRequest;
+
+const LINKS: [(GpuLink, &str); 3] =
+    [(GpuLink::NvLink, "NVLink"), (GpuLink::PcieSwitch, "a PCIe switch"), (GpuLink::NumaNode, "a NUMA node")];
+
+/// Reads the driver and runs a pod. `state` is an empty folder, and `nvml` replaces the driver's library.
+///
+/// # Errors
+/// The folder cannot be used.
+pub async fn examine_machine(
+    state: &Path,
+    shim: ShimCommand,
+    nvml: Option<PathBuf>,
+) -> anyhow::Result<Vec<Finding>> {
+    let mut gpus = MachineGpus::open(state, 0, nvml)?;
+    let driver = gpus.driver().map(|driver| driver.to_string());
+    let advice = "no GPU is offered until NVIDIA's driver is installed and libnvidia-ml.so.1 is found";
+    let mut findings = vec![Finding::new("Driver", driver.map_err(|error| format!("{error}; {advice}")))];
+    findings.extend(of_gpus(&mut gpus));
+    findings
+        .push(Finding::new("Exporter", Ok("none is needed: a process member asks the driver".to_owned())));
+
+    let backend = ProcessBackend::open(ProcessConfig {
+        state: state.to_owned(),
+        shim,
+        log_cap_bytes: ProcessConfig::LOG_CAP_BYTES,
+        isolation: IsolationRequest::Auto,
+        uid_range: None,
+        team_cache_bytes: 0,
+    })?;
+    let runtime = if backend.can_fence() {
+        Ok("pods run as processes, in PID and mount namespaces of their own".to_owned())
+    } else {
+        Err("pods get no namespaces, and so no fences and mounts; allow user namespaces, or run as root"
+            .to_owned())
+    };
+    findings.push(Finding::new("Runtime", runtime));
+
+    let mut pod = job::pod("default", "localhost".to_owned(), "busybox");
+    if gpus.count() > 0 {
+        pod.identity.gpus.push(gpus.names().of(0));
+        pod.gpu_access = gpus.names().access(&[0], false);
+    }
+    findings.push(Finding::new("Job", job::run(&backend, pod).await));
+    Ok(findings)
+}
+
+fn of_gpus(gpus: &mut MachineGpus) -> Vec<Finding> {
+    let mut findings: Vec<_> =
+        gpus.left_out().iter().map(|reason| Finding::new("GPU", Err(reason.clone()))).collect();
+    let Some(model) = gpus.model() else { return findings };
+    let mut faults = gpus.faults();
+    let names = gpus.names();
+    let links = gpus.links();
+    for (number, load) in (0..).zip(gpus.take_loads()) {
+        let access = names.access(&[number], true);
+        let mut facts = vec![model.to_string(), access.uuids.concat()];
+        facts.extend(load.memory_total_bytes.map(|bytes| format!("{} MiB", bytes >> 20)));
+        facts
+            .push(load.percent.map_or("activity unknown".to_owned(), |percent| format!("{percent}% active")));
+        facts.extend(neighbours(&links, number, gpus.count() as u32));
+        let cpus: IndexSet = access.cpus.iter().map(|cpu| *cpu as u32).collect();
+        facts.extend((!cpus.is_empty()).then(|| format!("near CPUs {cpus}")));
+        findings.push(Finding::new(
+            format!("GPU {number}"),
+            faults.remove(&number).map_or(Ok(facts.join("; ")), Err),
+        ));
+    }
+    let events = gpus.check_events().map(|()| "the driver reports XIDs and ECC errors".to_owned());
+    findings
+        .push(Finding::new("Events", events.map_err(|error| format!("XIDs would go unnoticed: {error}"))));
+    findings
+}
+
+fn neighbours(links: &GpuLinks, gpu: u32, count: u32) -> impl Iterator<Item = String> {
+    LINKS.into_iter().filter_map(move |(link, name)| {
+        let others: IndexSet = (0..count).filter(|other| links.between(gpu, *other) == link).collect();
+        (!others.is_empty()).then(|| format!("shares {name} with {others}"))
+    })
+}
