@@ -12,9 +12,9 @@ use super::openb::{Order, Seeds, Trace};
 use super::peer::PeerMissing;
 use super::report::{Report, Sample, Summary, Target};
 use super::{
-    admission, against, bulk, checkpoint, console, console_pages, create, disk, echo, failover, finished,
-    idle, idle_agent, kube, ledger, list, machine, memory, million, openb, placement, quota, replan,
-    restart_all, restore, scrape, serving, spot, spread, storm, submit, table, throughput, transfer,
+    admission, against, bulk, checkpoint, console, console_pages, create, disk, echo, failover, faults,
+    finished, idle, idle_agent, kube, ledger, list, machine, memory, million, openb, placement, quota,
+    replan, restart_all, restore, scrape, serving, spot, spread, storm, submit, table, throughput, transfer,
 };
 
 /// Benchmarks Muster against comparable systems (peers).
@@ -35,8 +35,8 @@ struct Arguments {
     /// A few operations of each kind, to see that it works; without peers unless --kube-root is given
     #[arg(long)]
     smoke: bool,
-    /// Folder with philly.csv and openb_pod_list_default.csv (`quota`), v100_9zones_2023_avail_price.csv (`spot`), or
-    /// genai_pod_gpu_duty_cycle.tar.gz (`idle`)
+    /// Folder with philly.csv and openb_pod_list_default.csv (`quota`), v100_9zones_2023_avail_price.csv (`spot`),
+    /// fault_trace.json (`faults`), or genai_pod_gpu_duty_cycle.tar.gz (`idle`)
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
     /// Only this case (`kube`, `quota` and `forecast`)
@@ -112,6 +112,8 @@ enum Name {
     Quota,
     /// The bill of a job with a deadline on spot traces, beside Uniform Progress, greedy and the optimum
     Spot,
+    /// Interruptions on a trace of GPU faults, beside a hub without records; hangs and crashing jobs
+    Faults,
     /// Members that are real clusters, beside MultiKueue: one Job, hundreds, and a cluster that is cut off. Not part of `all`
     Kube,
     /// Files to and from an S3 server, beside rclone, and the hub while its store is saturated. Not part of `all`
@@ -172,6 +174,7 @@ impl Name {
             Name::Spread => bench("spread", spread::measure, spread::targets),
             Name::Quota => bench("quota", quota::measure, quota::targets),
             Name::Spot => bench("spot", spot::measure, spot::targets),
+            Name::Faults => bench("faults", faults::measure, faults::targets),
             Name::Kube => bench("kube", kube::measure, kube::targets),
             Name::Transfer => bench("transfer", transfer::measure, transfer::targets),
             Name::Checkpoint => bench("checkpoint", checkpoint::measure, checkpoint::targets),

@@ -120,6 +120,7 @@ impl Replica {
             waiting: None,
             closed: Vec::new(),
             gpu_use: None,
+            faults: None,
         };
         let (member, incarnation) = (attempt.assignment.member.clone(), attempt.incarnation.clone()?);
         Some(Command::ReportAttempts { member, incarnation, reports: vec![report] })

@@ -24,6 +24,7 @@ mod disk;
 mod echo;
 mod endpoint;
 mod failover;
+mod faults;
 mod figures;
 mod finished;
 mod first_write;

@@ -116,7 +116,8 @@ impl Handle {
         self.name.bytes().last().expect("a name") - b'a' + 1
     }
 
-    fn pid(&self, part: &str) -> i32 {
+    /// Returns the process of a part, such as the kubelet.
+    pub fn pid(&self, part: &str) -> i32 {
         let text = std::fs::read_to_string(self.folder.join(PIDS)).expect("processes");
         let pids: BTreeMap<String, i32> = serde_json::from_str(&text).expect("our own");
         pids[part]

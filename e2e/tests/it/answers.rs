@@ -22,6 +22,7 @@ mod gpu_use;
 mod hub;
 mod idle;
 mod jobs;
+mod nodes;
 mod provider;
 mod record;
 mod recorder;
@@ -34,7 +35,7 @@ use std::collections::BTreeSet;
 use record::Record;
 
 /// The names of the files in `released`.
-const SCENARIOS: [&str; 13] = [
+const SCENARIOS: [&str; 14] = [
     "burst",
     "console",
     "faults",
@@ -45,6 +46,7 @@ const SCENARIOS: [&str; 13] = [
     "hub",
     "idle",
     "jobs",
+    "nodes",
     "replicas",
     "sessions",
     "store",

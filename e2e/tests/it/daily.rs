@@ -79,6 +79,26 @@ async fn openssh_reaches_a_pod_without_a_server() {
     passes("ssh").await;
 }
 
+#[tokio::test]
+async fn jobs_leave_a_bad_node_and_a_check_closes_it() {
+    passes("bad_nodes").await;
+}
+
+#[tokio::test]
+async fn hung_jobs_restart_and_quiet_ones_stay() {
+    passes("hangs").await;
+}
+
+#[tokio::test]
+async fn gangs_continue_with_fewer_nodes() {
+    passes("gang_sizes").await;
+}
+
+#[tokio::test]
+async fn a_simulated_driver_decides_gpus_and_quarantine() {
+    passes("driver").await;
+}
+
 #[cfg(debug_assertions)]
 #[tokio::test]
 async fn a_mutant_that_hides_a_failed_copy_is_caught() {

@@ -67,7 +67,7 @@ pub struct FleetModel {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct MemberCondition {
-    /// `OutOfContact`, `Cordoned`, `Drained`, `SpotNotice`, `Fault`, `ClockDrift` or `NotMeasured`.
+    /// `OutOfContact`, `Cordoned`, `Drained`, `SpotNotice`, `Fault`, `ClockDrift`, `NotMeasured` or `Quarantine`.
     pub kind: ConditionKind,
     /// A description, with the next step.
     pub message: String,
@@ -92,10 +92,12 @@ pub struct MemberDetail {
 pub struct FleetNode {
     /// Empty while the member is out of contact.
     pub name: String,
-    /// `Ready`, `Cordoned`, `NotReady` or `SpotNotice`.
+    /// `Ready`, `Cordoned`, `NotReady`, `SpotNotice` or `Quarantined`.
     pub status: NodeStatus,
     pub model: Option<String>,
     pub gpus: Vec<FleetGpu>,
+    /// Its last faults, newest first.
+    pub faults: Vec<crate::nodes::NodeFault>,
 }
 
 /// One GPU of a Node.

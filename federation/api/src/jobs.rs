@@ -62,6 +62,34 @@ pub struct Explanation {
     /// The pod of a failed gang that failed first. The others usually fail because of it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub first_failure: Option<FailedPod>,
+    /// The number of hardware faults that cost no retry, if there were any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hardware_faults: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_hang: Option<Hang>,
+}
+
+/// The evidence of a job's last hang.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Hang {
+    pub time: String,
+    /// The job's hangs so far, without injected ones. The third fails it.
+    pub count: u32,
+    /// The idle pods come first.
+    pub pods: Vec<HungPod>,
+}
+
+/// One pod at the time of a hang.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct HungPod {
+    pub name: String,
+    pub node: String,
+    /// The activity of its least active GPU.
+    pub gpu_percent: Option<u32>,
+    /// Null if the user may not read logs.
+    pub last_lines: Option<String>,
 }
 
 /// A failed pod. Its last lines are in its log, which needs a right of its own.

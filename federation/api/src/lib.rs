@@ -36,6 +36,7 @@ pub mod jobs;
 pub mod keys;
 pub mod members;
 pub mod models;
+pub mod nodes;
 mod openapi;
 pub mod overview;
 pub mod plan;

@@ -61,6 +61,9 @@ pub struct ClusterPlan {
     /// The price in USD.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub total: Option<String>,
+    /// Remarks on its Nodes: how many the job gets, which are excluded, and how faults rank them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
     /// The parts of the price.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lines: Option<Vec<PriceLine>>,

@@ -31,6 +31,7 @@ use crate::jobs::{AttemptQuery, DeclaredLost, Explanation, JobCounts, JobQuery};
 use crate::keys::{Authorities, ReplicaIdentity, RotateAuthority, RotateSecrets, RotationStep, SealingKeys};
 use crate::members::{DrainRequest, JoinToken, JoinTokenRequest, Top};
 use crate::models::{AliasRequest, ModelDetail, ModelList, ModelVersion, RegisterRequest};
+use crate::nodes::{NodeHealth, NodeHealthList, NodeQuery, QuarantineRequest, ReleaseRequest};
 use crate::openapi::Document;
 use crate::overview::{BudgetList, Overview, SearchQuery, SearchResult};
 use crate::plan::PlacementReview;
@@ -197,6 +198,12 @@ routes! {
     DRAIN: POST "/muster/v1/clusters/{name}/drain", (), DrainRequest => OK Success;
     /// Ends one owner's drain of a member.
     UNDRAIN: POST "/muster/v1/clusters/{name}/undrain", (), DrainRequest => OK Success;
+    /// Lists Nodes with their faults.
+    NODE_HEALTH: GET "/muster/v1/node-health", NodeQuery, () => OK NodeHealthList;
+    /// Closes a Node to new pods.
+    QUARANTINE_NODE: POST "/muster/v1/clusters/{name}/nodes/{node}/quarantine", (), QuarantineRequest => OK NodeHealth;
+    /// Ends a Node's quarantine, or asks for the check that ends it.
+    RELEASE_NODE: POST "/muster/v1/clusters/{name}/nodes/{node}/release", (), ReleaseRequest => OK NodeHealth;
     /// Refuses a member's certificates from now on.
     REVOKE_MEMBER: POST "/muster/v1/clusters/{name}/revoke", (), Empty => OK SuccessStatus;
     /// Declares that nothing runs on a member any more.

@@ -124,10 +124,19 @@ words! {
     /// The kind of a condition of a member.
     ConditionKind {
         OutOfContact: "OutOfContact", Cordoned: "Cordoned", Drained: "Drained", SpotNotice: "SpotNotice",
-        Fault: "Fault", ClockDrift: "ClockDrift", NotMeasured: "NotMeasured",
+        Fault: "Fault", ClockDrift: "ClockDrift", NotMeasured: "NotMeasured", Quarantine: "Quarantine",
     }
     /// Whether a Node takes pods.
-    NodeStatus { Ready: "Ready", Cordoned: "Cordoned", NotReady: "NotReady", SpotNotice: "SpotNotice" }
+    NodeStatus {
+        Ready: "Ready", Cordoned: "Cordoned", NotReady: "NotReady", SpotNotice: "SpotNotice", Quarantined: "Quarantined",
+    }
+    /// What a Node's record says. A Node is suspect from a fault until it passes a check or is released.
+    Health { Healthy: "Healthy", Suspect: "Suspect", Quarantined: "Quarantined" }
+    /// The source of evidence against a Node.
+    Evidence {
+        Signal: "signal", Check: "check", Administrator: "administrator", Lost: "lost", Retry: "retry", Streak: "streak",
+        Hang: "hang", Injected: "injected",
+    }
     /// The use of one GPU.
     GpuState {
         Busy: "busy", Idle: "idle", Unmeasured: "unmeasured", Reserved: "reserved", Free: "free",

@@ -29,7 +29,7 @@ pub const GROUPS: [Group; 7] = [
         heading: "The fleet",
         commands: &[
             "status", "top", "idle", "cost", "prices", "whatif", "simulate", "import", "cluster", "agent",
-            "burst", "declare-lost", "chaos", "gameday",
+            "node", "doctor", "burst", "declare-lost", "chaos", "gameday",
         ],
     },
     Group {

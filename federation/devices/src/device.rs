@@ -42,9 +42,15 @@ impl Device {
         }
     }
 
-    /// Whether it is a GPU or a MIG slice. Drivers of GPUs are named like `gpu.nvidia.com`.
+    /// Whether it is a GPU, a MIG slice or a partition of AMD's. Drivers of GPUs are named like `gpu.nvidia.com`.
     pub fn is_gpu(&self) -> bool {
-        self.driver.starts_with("gpu.") && matches!(self.text("type"), None | Some("gpu" | "mig"))
+        self.driver.starts_with("gpu.")
+            && matches!(self.text("type"), None | Some("gpu" | "mig" | "amdgpu" | "amdgpu-partition"))
+    }
+
+    /// Whether it is only a part of a GPU.
+    pub fn is_partition(&self) -> bool {
+        self.profile().is_some() || self.text("type") == Some("amdgpu-partition")
     }
 
     /// Returns the name of a MIG slice's profile, such as `1g.10gb`.
@@ -56,6 +62,10 @@ impl Device {
     pub fn product(&self) -> Option<String> {
         let words: Vec<&str> = self.text("productName")?.split_whitespace().collect();
         let slice = self.profile().map(|profile| format!("-MIG-{profile}"));
+        // A partition must not pass for the whole GPU, or cost as much.
+        let slice = slice.or_else(|| {
+            self.is_partition().then(|| format!("-{}", self.text("partitionProfile").unwrap_or("partition")))
+        });
         Some(words.join("-") + &slice.unwrap_or_default())
     }
 

@@ -66,6 +66,7 @@ pub(crate) fn report(holder: &Object, state: ReportedState) -> Option<Command> {
         waiting: None,
         closed: Vec::new(),
         gpu_use: None,
+        faults: None,
     };
     let member = attempt.assignment.member.clone();
     Some(Command::ReportAttempts { member, incarnation: attempt.incarnation.clone()?, reports: vec![report] })

@@ -13,8 +13,13 @@ use crate::reconciler::{ChildChange, Reconciler};
 use crate::writes::{Uids, Write};
 use crate::{cron_jobs, deployments, groups, inference};
 
-const RECONCILERS: [Reconciler; 4] =
-    [cron_jobs::RECONCILER, groups::RECONCILER, deployments::RECONCILER, inference::RECONCILER];
+const RECONCILERS: [Reconciler; 5] = [
+    cron_jobs::RECONCILER,
+    groups::RECONCILER,
+    deployments::RECONCILER,
+    inference::RECONCILER,
+    crate::health_checks::RECONCILER,
+];
 /// Plans whose writes are under way at the same time.
 pub(crate) const RUNNING_MAX: usize = 32;
 /// Pause after a failed read or proposal. It doubles with each plan in a row that has a rejected write.
@@ -97,7 +102,7 @@ struct Running {
 /// Returns the kinds whose changes the driver needs in this state. Children count only while their kind has owners.
 pub fn watched_kinds(state: &State) -> Vec<Kind> {
     let mut kinds = BTreeSet::new();
-    for reconciler in &RECONCILERS {
+    for reconciler in RECONCILERS.iter().filter(|reconciler| (reconciler.is_needed)(state)) {
         let owners = Kind::new(reconciler.owner_kind);
         if state.count(&owners) > 0 {
             kinds.extend(reconciler.watched_kinds.iter().map(|kind| Kind::new(*kind)));
@@ -170,7 +175,7 @@ impl Driver {
     }
 
     fn queue_all(&mut self) {
-        for reconciler in &RECONCILERS {
+        for reconciler in RECONCILERS.iter().filter(|reconciler| (reconciler.is_needed)(&self.state)) {
             for owner in self.state.list(&Kind::new(reconciler.owner_kind), None, None) {
                 self.agenda.push(owner.key.clone());
             }

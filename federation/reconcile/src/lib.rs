@@ -19,6 +19,7 @@ mod cron_jobs;
 mod deployments;
 mod driver;
 mod groups;
+mod health_checks;
 mod inference;
 mod reconciler;
 mod writes;

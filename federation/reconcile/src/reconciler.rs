@@ -10,6 +10,8 @@ pub struct Reconciler {
     pub owner_kind: &'static str,
     /// The kinds of the children, and of other objects that plans read.
     pub watched_kinds: &'static [&'static str],
+    /// Whether changes of the owners matter in this state.
+    pub is_needed: fn(&State) -> bool,
     /// Returns the owners whose plans a change may affect.
     pub affected: fn(&ChildChange<'_>, &State) -> Vec<Key>,
     pub plan: fn(owner: &Object, &State, &mut Uids, now: TimeMs) -> Plan,

@@ -19,6 +19,7 @@ pub mod idle;
 pub mod listing;
 pub mod models;
 pub mod names;
+pub mod node_health;
 pub mod past;
 pub mod plan;
 pub mod pools;

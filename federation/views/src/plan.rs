@@ -83,6 +83,7 @@ fn cluster(report: &ClusterReport, terms: Terms, now: TimeMs) -> ClusterPlan {
         fence_after: fence.map(|policy| duration_text(policy.fence_after)),
         total: report.quote.as_ref().map(|quote| quote.total.to_string()),
         lines: lines.map(Iterator::collect),
+        notes: report.notes.clone(),
         rejected: rejected
             .map(|rejected| Rejection { reason: rejected.to_string(), fix: rejected.fix_in(terms) }),
     }

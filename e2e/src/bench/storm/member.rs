@@ -172,6 +172,7 @@ impl Member {
             fence_refusal: Arc::default(),
             data_refusal: Arc::default(),
             trouble: Arc::default(),
+            hardware: muster_model::Added::default(),
         };
         ToHub::Hello(Hello { incarnation, capacity, attempts: Vec::new(), held: Vec::new() })
     }

@@ -3,6 +3,7 @@
 #
 # CHECKOUT and HUB_STATE are folders. With real members, REGION names the one under test, IMAGE has the programs in
 # TOOLS, pods reach this machine at ADDRESS, and SITE has the certificates of their package mirror.
+# CLUSTER_KUBECONFIG works in the network of the process KUBELET.
 set -eEuo pipefail
 shopt -s inherit_errexit
 unset BASH_ENV
@@ -74,6 +75,22 @@ eventually() {
 # within JOB SCRIPT
 within() {
     muster exec "job/$1" -- sh -c "$2"
+}
+
+# join NAME [FIELDS]: starts a process member, on which the following jobs run. It ends with the session.
+join() {
+    REGION=$1
+    echo "{name: $1, location: {provider: onprem, region: $1}, priceClass: onPrem, ${2-}}" >"$1.yaml"
+    kubectl create --raw /muster/v1/jointokens -f - <<<"{\"name\": \"$1\", \"ttlSeconds\": 60}" >token.json
+    MUSTER_JOIN_TOKEN=$(field token <token.json) bin/muster agent --name "$1" --state "$HUB_STATE/$1" \
+        --members-entry "$1.yaml" --join "$(field url <token.json)" --ca-pin "$(field caPin <token.json)" \
+        --gpu-sample-interval 1s >"$1.log" 2>&1 &
+    eventually kubectl wait --for condition=Ready "cluster/$1"
+}
+
+# field NAME: prints a field of the JSON on standard input.
+field() {
+    python3 -c 'import json, sys; print(json.load(sys.stdin)[sys.argv[1]])' "$1"
 }
 
 # A program that lasts until the session creates its file.

@@ -56,10 +56,10 @@ async fn a_job_gets_the_gpus_that_it_asks_for(world: &World) {
     cluster.fail_gpus(&[]);
     until_free(world, cluster, COUNT - 2).await;
     kubectl.ok("exec job/two-gpus -- touch /tmp/over").await;
-    kubectl.ok("wait --for=condition=Failed job/two-gpus --timeout=30s").await;
-    let failed = kubectl.get("job two-gpus").await;
-    let message = failed["status"]["conditions"].to_string();
-    assert!(message.contains("failed by gpu: exit code 3: GpuFailed: "), "{message}");
+    until_within(PATIENCE, "a second pod, since a hardware fault costs no retry", || async {
+        (kubectl.ok("get pods -l job-name=two-gpus -o name").await.lines().count() == 2).then_some(())
+    })
+    .await;
     kubectl.ok("delete job two-gpus --timeout=60s").await;
     until_free(world, cluster, COUNT).await;
 }

@@ -70,6 +70,9 @@ pub struct MemberEntry {
     /// The cache that each namespace has on the member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub team_cache: Option<site::TeamCacheEntry>,
+    /// Whether pods run only on the CPUs near their GPUs.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub pin_cpus: bool,
     #[serde(default)]
     pub labels: BTreeMap<String, String>,
     #[serde(default)]
@@ -155,6 +158,7 @@ impl MemberEntry {
         Ok(muster_member_agent::MemberEntry {
             spec: self.spec()?,
             asks_nodes: self.location.is_none(),
+            pins_cpus: self.pin_cpus,
             nodes: nodes.collect::<Result<_, _>>()?,
             cache_bytes: self.cache_bytes().map_err(Failure::input)?,
             shared_disk: self.disk_name().map_err(Failure::input)?,
@@ -223,6 +227,7 @@ impl MemberEntry {
             shared_disk: None,
             env: BTreeMap::new(),
             team_cache: None,
+            pin_cpus: false,
             labels: BTreeMap::new(),
             taints: Vec::new(),
             nodes: Vec::new(),

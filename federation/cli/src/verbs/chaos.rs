@@ -89,6 +89,10 @@ enum ChaosVerb {
     FullDisk(InjectArgs),
     /// Make one GPU of a member unhealthy, and kill the pod that uses it
     GpuFailure(NodeArgs),
+    /// Kill every pod that runs on one Node, which stays open
+    BadNode(NodeArgs),
+    /// Stop the processes of one pod whose job has a hang timeout
+    Hang(NodeArgs),
     /// Give a member's Nodes a final spot notice; no machine is terminated
     SpotNotice(NodeArgs),
     /// Close Nodes and kill their pods; without --node, the whole member also falls silent
@@ -128,7 +132,7 @@ struct LinkArgs {
 
 #[derive(Args)]
 struct NodeArgs {
-    /// An affected Node; may be repeated [default: one Node for node-drain and node-kill, otherwise all]
+    /// An affected Node; may be repeated [default: one Node for node-drain, node-kill and bad-node, otherwise all]
     #[arg(long = "node", value_name = "NAME")]
     nodes: Vec<String>,
     #[command(flatten)]
@@ -174,6 +178,8 @@ pub async fn run(args: ChaosArgs) -> anyhow::Result<Exit> {
         ChaosVerb::NodeDrain(args) => inject_on_nodes(FaultKind::NodeDrain, args).await,
         ChaosVerb::NodeKill(args) => inject_on_nodes(FaultKind::NodeKill, args).await,
         ChaosVerb::PodKill(args) => inject_on_nodes(FaultKind::PodKill, args).await,
+        ChaosVerb::BadNode(args) => inject_on_nodes(FaultKind::BadNode, args).await,
+        ChaosVerb::Hang(args) => inject_on_nodes(FaultKind::Hang, args).await,
         ChaosVerb::GpuFailure(args) => inject_on_nodes(FaultKind::GpuFailure, args).await,
         ChaosVerb::SpotNotice(args) => inject_on_nodes(FaultKind::SpotNotice, args).await,
         ChaosVerb::ZoneLoss(args) => inject_on_nodes(FaultKind::ZoneLoss, args).await,

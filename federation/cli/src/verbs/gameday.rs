@@ -68,6 +68,8 @@ enum Template {
     RollingDrain,
     /// The hub's leader is killed
     LostLeader,
+    /// A Node kills its pods, and then a rank hangs
+    BadMachines,
 }
 
 #[derive(Args)]
@@ -139,6 +141,7 @@ impl Template {
     fn manifest(self) -> &'static str {
         match self {
             Template::LostSite => include_str!("gameday/lost-site.yaml"),
+            Template::BadMachines => include_str!("gameday/bad-machines.yaml"),
             Template::SpotStorm => include_str!("gameday/spot-storm.yaml"),
             Template::RollingDrain => include_str!("gameday/rolling-drain.yaml"),
             Template::LostLeader => include_str!("gameday/lost-leader.yaml"),

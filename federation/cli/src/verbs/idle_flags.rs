@@ -7,7 +7,8 @@ use clap::parser::ValueSource;
 use super::pick::JobName;
 
 /// Commands, with all their subcommands, whose subject has no namespace.
-const FLEET_WIDE: [&str; 19] = [
+const FLEET_WIDE: [&str; 20] = [
+    "node",
     "audit verify",
     "auth oidc",
     "auth whoami",
@@ -202,6 +203,7 @@ mod tests {
             idle
             idle postpone
             idle resume
+            doctor
             services
             cost
             events

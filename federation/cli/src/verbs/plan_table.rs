@@ -56,6 +56,9 @@ fn one(job: &JobPlan, page: Page) -> String {
     if !job.clusters.is_empty() {
         out.push_str(&table(&job.clusters, job.chosen.as_deref(), page));
     }
+    for cluster in job.clusters.iter().filter(|cluster| !cluster.notes.is_empty()) {
+        out.push_str(&format!("On {}: {}.\n", harmless(&cluster.name), harmless(&cluster.notes.join("; "))));
+    }
     out
 }
 

@@ -2,6 +2,7 @@
 
 mod checkpoints;
 mod env_file;
+mod gang;
 pub mod gpus;
 mod headings;
 pub mod limits;

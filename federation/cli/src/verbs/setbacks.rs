@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use http::Method;
 use muster_api::checkpoints::{CheckpointStatus, Interruption};
-use muster_api::jobs::{Explanation, FailedPod};
+use muster_api::jobs::{Explanation, FailedPod, Hang};
 use muster_model::DurationMs;
 
 use super::grid::grid;
@@ -13,6 +13,7 @@ use super::url::{escape, with_query};
 use crate::client::Api;
 
 const LAST_LINES: usize = 20;
+const HUNG_PODS_SHOWN: usize = 16;
 const LAST_LINES_BYTES: usize = 64 << 10;
 
 /// The setbacks that a command has told its user about.
@@ -20,13 +21,21 @@ const LAST_LINES_BYTES: usize = 64 << 10;
 pub struct Told {
     interruptions: BTreeSet<(String, u64)>,
     warning: Option<String>,
+    hang: String,
 }
 
 impl Told {
     /// Returns a line for each setback that is new.
     pub fn news(&mut self, explanation: &Explanation) -> Vec<String> {
-        let Some(status) = &explanation.checkpoints else { return Vec::new() };
         let mut lines = Vec::new();
+        if let Some(hang) = explanation.last_hang.as_ref().filter(|hang| hang.time != self.hang) {
+            self.hang.clone_from(&hang.time);
+            lines.push(format!(
+                "the job hung and was stopped; `muster why {}` shows each pod",
+                harmless(&explanation.job)
+            ));
+        }
+        let Some(status) = &explanation.checkpoints else { return lines };
         for one in &status.interruptions {
             if self.interruptions.insert((one.time.clone(), one.lost_ms)) {
                 lines.push(format!("interrupted on {}: {} of work lost", harmless(&one.cluster), lost(one)));
@@ -51,6 +60,22 @@ pub fn interruptions(status: &CheckpointStatus) -> String {
     } else {
         format!("\n{}", grid(&["INTERRUPTED", "CLUSTER", "WORK LOST"], &rows))
     }
+}
+
+/// Returns the evidence of a hang after an empty line.
+pub fn hang(hang: &Hang) -> String {
+    let mut rows = Vec::new();
+    for pod in hang.pods.iter().take(HUNG_PODS_SHOWN) {
+        let percent = pod.gpu_percent.map_or("-".to_owned(), |percent| format!("{percent}%"));
+        let last_line = pod.last_lines.as_deref().and_then(|lines| lines.lines().last()).unwrap_or("-");
+        rows.push(vec![harmless(&pod.name), harmless(&pod.node), percent, harmless(last_line)]);
+    }
+    let table = grid(&["POD", "NODE", "GPU", "LAST LINE"], &rows);
+    format!(
+        "\nLast hang at {} ({} of 3); -o yaml has more pods and lines:\n{table}",
+        harmless(&hang.time),
+        hang.count
+    )
 }
 
 /// Names the pod that failed first, with its last lines if the user may read them.

@@ -7,9 +7,9 @@ use super::replay::{simulate, whatif};
 use super::run::{outputs, retry};
 use super::{
     apply, audit, backup, burst, ca, cancel, chaos, checkpoint, cluster, completion, console, cost, curves,
-    dataset, delete, describe, events, exec, gameday, gateway, get, idle, import, inspect, kubeconfig, logs,
-    lost, model, new, notebook, plan, prices, queue, replicas, restore, secrets, services, ssh, status,
-    store, top, upgrade, wait, why,
+    dataset, delete, describe, doctor, events, exec, gameday, gateway, get, idle, import, inspect,
+    kubeconfig, logs, lost, model, new, node, notebook, plan, prices, queue, replicas, restore, secrets,
+    services, ssh, status, store, top, upgrade, wait, why,
 };
 use crate::exit::Exit;
 
@@ -68,6 +68,10 @@ pub enum Verb {
     Top(top::TopArgs),
     /// List idle jobs and what their reclaim would save; postpone it, or resume a job
     Idle(idle::IdleArgs),
+    /// Show the faults of Nodes; quarantine or release one
+    Node(node::NodeArgs),
+    /// Check a member's GPUs, driver and runtime with a small job, and print a report
+    Doctor(doctor::DoctorArgs),
     /// List Services with their serving replicas, traffic and cost
     Services(services::ServicesArgs),
     /// Run a gateway: one address for the Services of all members
@@ -153,6 +157,8 @@ pub async fn run(verb: Verb) -> anyhow::Result<Exit> {
         Verb::Simulate(args) => simulate::run(&args),
         Verb::Import(args) => import::run(args).await,
         Verb::Top(args) => Box::pin(top::run(args)).await,
+        Verb::Node(args) => Box::pin(node::run(args)).await,
+        Verb::Doctor(args) => Box::pin(doctor::run(args)).await,
         Verb::Idle(args) => Box::pin(idle::run(args)).await,
         Verb::Services(args) => Box::pin(services::run(args)).await,
         Verb::Gateway(args) => Box::pin(gateway::run(args)).await,

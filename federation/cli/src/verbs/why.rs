@@ -70,6 +70,7 @@ fn render(answer: &Explanation, paint: Paint) -> String {
     }
     out.push_str(&standing::holders(answer.queue.as_ref()));
     out.extend(answer.checkpoints.iter().map(setbacks::interruptions));
+    out.extend(answer.last_hang.iter().map(setbacks::hang));
     // Only the clusters of a spread job have a note; the summary names the cluster of any other job.
     let rows: Vec<_> = answer.clusters.iter().filter_map(cluster_row).collect();
     if !rows.is_empty() {
@@ -102,6 +103,9 @@ fn facts(answer: &Explanation, paint: Paint) -> Vec<(&'static str, String)> {
         facts.push(("Position", ahead));
     }
     facts.extend(estimate::facts(answer.estimate.as_ref()));
+    if let Some(count) = answer.hardware_faults {
+        facts.push(("Hardware faults", format!("{count}; the first three cost no retry")));
+    }
     if let Some(limit) = &answer.limit {
         facts.push(("Limit", harmless(limit)));
     }

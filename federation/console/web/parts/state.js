@@ -23,8 +23,8 @@ const STATES = {
   done: ['Complete', 'Succeeded', 'Within', 'Passed', 'Follower', 'Unharmed', 'Recovered', 'RunsOn'],
   waiting: ['Queued', 'Pending', 'Granted'],
   changing: ['Reserved', 'Starting', 'Stopping', 'Terminating', 'Learner', 'Open', 'Exposed', 'Restarts'],
-  paused: ['Suspended', 'Stopped', 'Cordoned', 'Drained', 'Draining', 'Aborted', 'Excused'],
-  warning: ['Unknown', 'Low', 'Warning', 'SpotNotice', 'Fenced', 'Fault', 'ClockDrift', 'NotMeasured', 'Inconclusive'],
+  paused: ['Suspended', 'Stopped', 'Cordoned', 'Drained', 'Draining', 'Aborted', 'Excused', 'Quarantined'],
+  warning: ['Unknown', 'Low', 'Warning', 'SpotNotice', 'Fenced', 'Fault', 'ClockDrift', 'NotMeasured', 'Inconclusive', 'Quarantine'],
   failed: ['Failed', 'Lost', 'NotReady', 'OutOfContact', 'Exhausted', 'Unreachable', 'Critical', 'Refused', 'RanTwice', 'Fails'],
 };
 

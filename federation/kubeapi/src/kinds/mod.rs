@@ -56,7 +56,9 @@ pub use companions::service::service_data;
 pub use companions::traffic::{Autoscaling, Exposure};
 pub use fields::scalar::{duration_text, exact_time, parse_duration, parse_time};
 pub use fleet::burst_modules;
-pub use fleet::cluster::{Occasion, cluster_document, complete_labels, joined_document, redeclare};
+pub use fleet::cluster::{
+    HealthCheck, Occasion, cluster_document, complete_labels, joined_document, redeclare,
+};
 pub use fleet::node::{node_cells, node_of};
 pub use kueue::labels::{ignored_minimum, label_with_queue, queue_name, resume_for_queue};
 pub use kueue::workload::workload_of;

@@ -15,8 +15,13 @@ use super::plan::{CronPlan, CronStep, cron_plan};
 use crate::reconciler::{ChildChange, Plan, Reconciler};
 use crate::writes::{self, Uids, Write, failed_creation, note};
 
-pub const RECONCILER: Reconciler =
-    Reconciler { owner_kind: kinds::CRON_JOB, watched_kinds: &[kinds::JOB], affected, plan };
+pub const RECONCILER: Reconciler = Reconciler {
+    owner_kind: kinds::CRON_JOB,
+    watched_kinds: &[kinds::JOB],
+    is_needed: |_| true,
+    affected,
+    plan,
+};
 
 fn affected(change: &ChildChange<'_>, _: &State) -> Vec<Key> {
     let facts = |job: &Object| {

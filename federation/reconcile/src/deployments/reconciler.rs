@@ -21,6 +21,7 @@ use crate::writes::{self, Uids, Write};
 pub const RECONCILER: Reconciler = Reconciler {
     owner_kind: kinds::DEPLOYMENT,
     watched_kinds: &[kinds::REPLICA_SET, kinds::POD, kinds::CLUSTER],
+    is_needed: |_| true,
     affected,
     plan,
 };

@@ -9,8 +9,13 @@ use super::steps::{GroupStep, group_steps, next_restart};
 use crate::reconciler::{ChildChange, Plan, Reconciler};
 use crate::writes::{self, Uids, Write};
 
-pub const RECONCILER: Reconciler =
-    Reconciler { owner_kind: kinds::LEADER_WORKER_SET, watched_kinds: &[kinds::JOB_SET], affected, plan };
+pub const RECONCILER: Reconciler = Reconciler {
+    owner_kind: kinds::LEADER_WORKER_SET,
+    watched_kinds: &[kinds::JOB_SET],
+    is_needed: |_| true,
+    affected,
+    plan,
+};
 
 /// Steps of one plan. Their effects cause the next plan, which sees a newer state.
 const STEPS_MAX: usize = 16;

@@ -14,6 +14,7 @@ use crate::writes::{self, Uids, Write};
 pub const RECONCILER: Reconciler = Reconciler {
     owner_kind: kinds::INFERENCE_SERVICE,
     watched_kinds: &[kinds::DEPLOYMENT, SERVICES, kinds::MODEL, kinds::GATEWAY],
+    is_needed: |_| true,
     affected,
     plan,
 };

@@ -26,6 +26,7 @@ enum Reason {
     BudgetExhausted,
     QueueInactive,
     PoolProblem,
+    Quarantine,
     IdleJob,
     SpotNotice,
     ClockDrift,
@@ -56,6 +57,7 @@ impl Reason {
             Reason::QueueInactive => "QueueInactive",
             Reason::PoolProblem => "PoolProblem",
             Reason::IdleJob => "IdleJob",
+            Reason::Quarantine => "Quarantine",
             Reason::SpotNotice => "SpotNotice",
             Reason::ClockDrift => "ClockDrift",
             Reason::BudgetLow => "BudgetLow",
@@ -196,6 +198,11 @@ impl Findings {
                 next_step: "Check that other members have room for its jobs.".to_owned(),
                 since: None,
             });
+        }
+        if let Some(message) = fleet::quarantines(status) {
+            let next_step =
+                "See the evidence with `muster node health`, and release what is repaired.".to_owned();
+            self.add(Reason::Quarantine, &object.key, || Wording { message, next_step, since: None });
         }
         if let Some(drift) = &status.clock_drift {
             self.add(Reason::ClockDrift, &object.key, || Wording {

@@ -169,6 +169,9 @@ impl<'a> Members<'a> {
                 format!("The fault {} lasts until {}; {advice}.", fault.spec.kind.word(), fault.expires);
             add(ConditionKind::Fault, message, Some(object.meta.created));
         }
+        if let Some(fact) = quarantines(status) {
+            add(ConditionKind::Quarantine, format!("{fact}. `muster node health` has the evidence."), None);
+        }
         if let Some(found) = &status.clock_drift {
             add(
                 ConditionKind::ClockDrift,
@@ -309,4 +312,13 @@ fn game_day(object: &Object, now: TimeMs) -> Option<FleetGameDay> {
         verdict,
         next_at: next.map(|time| time.to_string()),
     })
+}
+
+/// Counts the quarantined Nodes, if there are any.
+pub(super) fn quarantines(status: &ClusterStatus) -> Option<String> {
+    match status.health.quarantined().len() {
+        0 => None,
+        1 => Some("1 Node is quarantined".to_owned()),
+        nodes => Some(format!("{nodes} Nodes are quarantined")),
+    }
 }

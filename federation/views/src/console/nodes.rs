@@ -35,7 +35,8 @@ pub fn detail(
     let mut node_list = Vec::new();
     if visible.shows(&Key::new("nodes", "", "")) {
         let availability = Availability::of(object).unwrap_or_default();
-        node_list = nodes(&name, cluster, availability, allocated(state, fleet, visible, &name, cluster));
+        node_list =
+            nodes(&name, cluster, availability, visible, allocated(state, fleet, visible, &name, cluster));
     }
     Some(MemberDetail {
         member: Members::new(state, fleet, visible, now).describe(&brief)?,
@@ -91,6 +92,7 @@ fn nodes(
     member: &MemberName,
     cluster: &Cluster,
     availability: Availability,
+    visible: &Visibility,
     mut allocated: BTreeMap<u32, Vec<FleetGpu>>,
 ) -> Vec<FleetNode> {
     let (held, open) = match availability.obstacle() {
@@ -104,20 +106,27 @@ fn nodes(
     for ((position, name), node) in (0_u32..).zip(names).zip(&cluster.status.nodes.free) {
         let Some(shape) = cluster.status.nodes.shape(position) else { continue };
         let mut gpus = allocated.remove(&position).unwrap_or_default();
+        let record = cluster.status.health.get(&name);
+        let is_quarantined = record.is_some_and(|record| record.quarantine.is_some());
         if shape.takes_pods() {
             let total = shape.allocatable.gpu_milli.div_ceil(1000).min(GPUS_MAX) as usize;
             gpus.resize(total.saturating_sub((node.free.gpu_milli / 1000) as usize), unused(&held));
-            gpus.resize(total, unused(&open));
+            gpus.resize(
+                total,
+                unused(if is_quarantined && open == GpuState::Free { &GpuState::Closed } else { &open }),
+            );
         } else if name.is_empty() && gpus.is_empty() {
             continue;
         }
         let status = match cluster.status.notices.of(position) {
             Some(_) => NodeStatus::SpotNotice,
+            None if is_quarantined => NodeStatus::Quarantined,
             None if shape.takes_pods() && availability.is_in_contact() => NodeStatus::Ready,
             None => NodeStatus::NotReady,
         };
         let model = shape.gpu_model.as_ref().map(ToString::to_string);
-        all.push(FleetNode { name, status, model, gpus });
+        let faults = record.map(|record| crate::node_health::faults(record, visible)).unwrap_or_default();
+        all.push(FleetNode { name, status, model, gpus, faults });
     }
     all
 }

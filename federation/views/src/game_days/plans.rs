@@ -80,6 +80,8 @@ fn effect(fault: &FaultSpec) -> &'static str {
         FaultKind::SlowDisk => "has a slow disk",
         FaultKind::FullDisk => "has a full disk",
         FaultKind::GpuFailure => "loses a GPU",
+        FaultKind::BadNode => "has a Node that kills its pods",
+        FaultKind::Hang => "has a pod that stands still",
         FaultKind::SpotNotice => "gets a spot notice",
         FaultKind::ZoneLoss if fault.options.nodes.is_empty() => "loses all pods and its contact",
         FaultKind::ZoneLoss => "loses Nodes with their pods",

@@ -21,6 +21,8 @@ use crate::{Viewer, game_days, prices, queues, silence};
 pub struct Observed<'a> {
     pub pods: Vec<(&'a MemberName, &'a PodMirror)>,
     pub gpu_use: &'a FleetUse,
+    /// Whether the user may read the job's logs.
+    pub shows_logs: bool,
     pub now: TimeMs,
 }
 
@@ -107,9 +109,22 @@ fn stored_facts(
         game_day: game_days::reports::about_job(state, object),
         idle: finding::about(key, job, observed.gpu_use, now),
         checkpoints: checkpoints::status(job, now),
+        hardware_faults: Some(job.fault_counts().hardware).filter(|count| *count > 0),
+        last_hang: last_hang(job, observed.shows_logs),
         first_failure: if is_failed_gang(job) { evidence::first_failure(&observed.pods) } else { None },
         ..Explanation::default()
     }
+}
+
+fn last_hang(job: &Job, shows_logs: bool) -> Option<jobs::Hang> {
+    let hang = job.faults.as_ref()?.last_hang.as_ref()?;
+    let pods = hang.ranks.iter().map(|rank| jobs::HungPod {
+        name: rank.pod.to_string(),
+        node: rank.node.to_string(),
+        gpu_percent: rank.gpu_percent,
+        last_lines: shows_logs.then(|| rank.last_lines.to_string()),
+    });
+    Some(jobs::Hang { time: hang.at.to_string(), count: job.fault_counts().hangs, pods: pods.collect() })
 }
 
 /// Adds the planner's reasons to the answer about a queued job.

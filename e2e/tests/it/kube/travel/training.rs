@@ -7,7 +7,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::path::Path;
 
 use muster_e2e::kube::{clusters, import_environment};
-use muster_e2e::local::until_within;
+use muster_e2e::local::{muster_exe, until_within};
 use muster_e2e::tools::{self, Tool};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -15,6 +15,7 @@ use serde_json::json;
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 use super::world::{CLUSTER, LAB, World, succeeded};
+use crate::daily::Desk;
 use crate::kube::{PATIENCE, TURN};
 
 const INTERRUPTIONS: u64 = 20;
@@ -52,6 +53,46 @@ async fn lightning_survives() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_distributed_checkpoint_survives() {
     survives("torchrun", "docs/recipes/torchrun.md", "0/model.safetensors").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_gang_with_a_frozen_rank_restarts_from_its_checkpoint() {
+    pass(&[("frozen_rank", LAB), ("frozen_rank", CLUSTER)]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn conditions_checks_and_hangs_work_on_a_cluster() {
+    pass(&[("node_conditions", CLUSTER), ("hangs", CLUSTER)]).await;
+}
+
+/// Runs sessions of `daily/`, each in its region.
+async fn pass(sessions: &[(&str, &str)]) {
+    let Some(clusters) = clusters() else { return };
+    let Some([kubectl, _weed, python]) = tools::or_skip([Tool::Kubectl134, Tool::SeaweedFs, Tool::Training])
+    else {
+        return;
+    };
+    let _alone = TURN.lock().await;
+    let environment = python.with_file_name("training-environment");
+    let image = import_environment(&clusters[0], &environment).expect("an image");
+    let world = World::start(clusters[0].clone(), kubectl.clone(), json!({}));
+    let _agents = tokio::join!(world.join_lab(), world.join_cluster());
+    let mut failed = Vec::new();
+    for (session, region) in sessions {
+        let variables = vec![
+            ("REGION", (*region).to_owned()),
+            ("IMAGE", image.clone()),
+            ("TOOLS", environment.join("bin").display().to_string()),
+            ("CLUSTER_KUBECONFIG", clusters[0].file("kubeconfig").display().to_string()),
+            ("KUBELET", clusters[0].pid("kubelet").to_string()),
+        ];
+        let desk =
+            Desk { federation: &world.federation, muster: &muster_exe(), kubectl: &kubectl, variables };
+        if desk.run(session).await.is_err() {
+            failed.push((session, region));
+        }
+    }
+    assert_eq!(failed, []);
 }
 
 async fn survives(job: &str, page: &str, weights: &str) {

@@ -1,10 +1,11 @@
-//! The settings of a member's entry that reach its pods: `env` and `teamCache`.
+//! The settings of a member's entry that reach its pods: `env`, `teamCache` and `pinCpus`.
 
 use std::path::PathBuf;
 
 use muster_controller::quantity;
 use muster_member_agent::backend::kubernetes::SITE_FOLDER;
 use muster_member_agent::{PodExtras, TeamCache};
+use muster_model::Capability;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -34,12 +35,19 @@ enum SiteFile {
 impl MemberEntry {
     /// Checks the settings, without reading files: the agent may run on another machine.
     pub(super) fn check_site(&self) -> Result<(), String> {
+        if self.pin_cpus && (self.is_cluster() || !self.has(Capability::Programs) || !self.nodes.is_empty()) {
+            return Err(
+                "pinCpus: needs a process member without declared nodes, whose GPUs are real; remove it"
+                    .to_owned(),
+            );
+        }
         self.team_cache()?;
         self.env.iter().try_for_each(|(name, value)| self.site_file(name, value).map(drop))
     }
 
     /// Returns the settings, with the contents of their files.
     pub(super) fn site(&self) -> Result<PodExtras, String> {
+        self.check_site()?;
         let mut site = PodExtras { team_cache: self.team_cache()?, ..PodExtras::default() };
         for (name, value) in &self.env {
             let text = match self.site_file(name, value)? {

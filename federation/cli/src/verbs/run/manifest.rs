@@ -5,14 +5,16 @@ use std::path::Path;
 
 use clap::{ArgGroup, Args, value_parser};
 use muster_controller::restrict;
-use muster_model::{JobFiles, ModelUse};
+use muster_model::{GangSizes, HANG_ANNOTATION, JobFiles, ModelUse};
 use serde_json::{Value, json};
 
+use super::gang;
 use super::gpus::Gpus;
 use super::headings::{FILES, PLACE, PODS, RESOURCES, VARIABLES};
 use super::options::{HubFacts, OptionArgs};
 use super::shell::{CONTAINER, KEEPER, Session};
 use crate::exit::Failure;
+use crate::verbs::logs::parse_duration;
 use crate::verbs::screen::warn;
 use crate::verbs::terminal::is_terminal;
 use muster_controller::manifests::indexes::SWEEP_ANNOTATION;
@@ -29,10 +31,9 @@ pub struct JobArgs {
     name: Option<String>,
     #[command(flatten)]
     pub pod: PodArgs,
-    /// Run a gang of N pods, with the variables of torchrun
-    #[arg(long, value_name = "N", conflicts_with = "many")]
-    #[arg(value_parser = value_parser!(u32).range(1..=i64::from(PODS_MAX)), help_heading = PODS)]
-    nodes: Option<u32>,
+    /// Run a gang of N pods, with the variables of torchrun; 4..8 takes as many as fit at each start
+    #[arg(long, value_name = "N", conflicts_with = "many", value_parser = gang::parse_sizes, help_heading = PODS)]
+    nodes: Option<GangSizes>,
     /// Run N independent pods, with JOB_COMPLETION_INDEX from 0 to N-1
     #[arg(long, value_name = "N", value_parser = array_size, help_heading = PODS)]
     array: Option<u32>,
@@ -45,6 +46,9 @@ pub struct JobArgs {
     /// Retry each failed pod, or a whole gang, up to N times
     #[arg(long, value_name = "N", default_value_t = 0, help_heading = PODS)]
     retries: u16,
+    /// Restart the job if no pod writes to its log, outputs or checkpoint folder for this long, such as 10m; or off
+    #[arg(long, value_name = "DURATION", value_parser = hang_timeout, conflicts_with = "stdin", help_heading = PODS)]
+    hang_timeout: Option<String>,
     /// Connect standard input; the job ends with this command. Without COMMAND, run a shell
     #[arg(short = 'i', long, conflicts_with_all = ["many", "nodes", "retries"])]
     stdin: bool,
@@ -109,6 +113,7 @@ impl JobArgs {
             sweep: Vec::new(),
             parallelism: None,
             retries: 0,
+            hang_timeout: None,
             stdin: false,
             tty: false,
             command,
@@ -201,7 +206,7 @@ impl JobArgs {
         if options.checkpoint_every.is_some() {
             return Some("--checkpoint-every alone stores nothing unless the program does; --checkpoint-dir DIR stores its folder".to_owned());
         }
-        let gpus = self.pod.gpus.count.saturating_mul(self.nodes.unwrap_or(1));
+        let gpus = self.pod.gpus.count.saturating_mul(self.nodes.map_or(1, |sizes| sizes.max));
         matches!(options.spot.as_deref(), Some("require" | "prefer"))
             .then(|| super::checkpoints::spot_advice(options.time, gpus))
     }
@@ -220,7 +225,7 @@ impl JobArgs {
     }
 
     fn counts(&self) -> Result<Value, Failure> {
-        if let Some(nodes) = self.nodes {
+        if let Some(GangSizes { max: nodes, .. }) = self.nodes {
             return Ok(json!({
                 "completionMode": "Indexed",
                 "completions": nodes,
@@ -258,6 +263,8 @@ impl JobArgs {
         let annotations = [
             ("muster.sh/gang", self.array_pods()?.map(|_| "false".to_owned())),
             ("muster.sh/gang-restart", self.nodes.map(|_| "true".to_owned())),
+            (GangSizes::ANNOTATION, self.nodes.filter(|it| it.min < it.max).map(|it| it.min.to_string())),
+            (HANG_ANNOTATION, self.hang_timeout.clone()),
             ("muster.sh/placement-spec", (!options.is_empty()).then(|| json!(options).to_string())),
             (SWEEP_ANNOTATION, (!axes.is_empty()).then(|| json!(axes).to_string())),
             (ModelUse::ANNOTATION, (!self.pod.model.is_empty()).then(|| self.pod.model.join(","))),
@@ -305,17 +312,7 @@ impl JobArgs {
     }
 
     fn variables(&self) -> Vec<Value> {
-        let mut all: Vec<(&str, String)> = Vec::new();
-        if let Some(nodes) = self.nodes {
-            // torchrun reads each of its flags from a variable with the prefix PET_.
-            all.extend([
-                ("PET_NNODES", nodes.to_string()),
-                ("PET_NPROC_PER_NODE", self.pod.gpus.count.max(1).to_string()),
-                ("PET_NODE_RANK", "$(MUSTER_RANK)".to_owned()),
-                ("PET_MASTER_ADDR", "$(MUSTER_MASTER_ADDR)".to_owned()),
-                ("PET_MASTER_PORT", "$(MUSTER_MASTER_PORT)".to_owned()),
-            ]);
-        }
+        let mut all = self.nodes.map(|sizes| gang::variables(sizes, self.pod.gpus.count)).unwrap_or_default();
         all.retain(|(name, _)| self.pod.env.iter().all(|(own, _)| own != name));
         all.extend(self.pod.env.iter().map(|(name, value)| (name.as_str(), literal(value))));
         all.into_iter().map(|(name, value)| json!({"name": name, "value": value})).collect()
@@ -326,6 +323,14 @@ fn variable(text: &str) -> Result<(String, String), &'static str> {
     let (name, value) =
         text.split_once('=').filter(|(name, _)| !name.is_empty()).ok_or("write NAME=VALUE")?;
     Ok((name.to_owned(), value.to_owned()))
+}
+
+fn hang_timeout(text: &str) -> Result<String, &'static str> {
+    match parse_duration(text).map(|timeout| timeout.as_secs()) {
+        Ok(seconds @ 5..) => Ok(format!("{seconds}s")),
+        _ if text == "off" => Ok(text.to_owned()),
+        _ => Err("write a duration of at least 5s, such as 10m, or off"),
+    }
 }
 
 fn array_size(text: &str) -> Result<u32, String> {

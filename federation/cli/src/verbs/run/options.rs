@@ -6,7 +6,7 @@ use clap::Args;
 use http::Method;
 use jiff::Timestamp;
 use muster_api::routes;
-use muster_model::MicroUsd;
+use muster_model::{CudaVersion, MicroUsd};
 use serde_json::{Map, Value, json};
 
 use super::gpus::Gpus;
@@ -31,6 +31,9 @@ pub struct OptionArgs {
     /// Run only in this region, such as us-east-1 or aws/us-east-1; may be repeated
     #[arg(long, value_name = "REGION", value_delimiter = ',', value_parser = Region::parse, help_heading = PLACE)]
     region: Vec<Region>,
+    /// Run only where the driver supports this CUDA, such as 12.4
+    #[arg(long, value_name = "VERSION", value_parser = cuda, help_heading = PLACE)]
+    cuda: Option<CudaVersion>,
     /// Use of spot machines; without a value, require [default: prefer]
     #[arg(long, value_name = "USE", num_args = 0..=1, default_missing_value = "require")]
     #[arg(value_parser = ["never", "prefer", "require"], help_heading = PLACE)]
@@ -107,6 +110,7 @@ impl OptionArgs {
             ("datasets", (!self.data.is_empty()).then(|| json!(self.data))),
             ("gpus", (!models.is_empty()).then(|| json!({"anyOf": models}))),
             ("clusterSelector", self.cluster_selector()),
+            ("cuda", self.cuda.map(|version| json!(version.to_string()))),
             ("spot", self.spot.as_deref().map(Value::from)),
             ("maxHourlyCost", self.max_hourly_cost.as_deref().map(Value::from)),
             ("expectedDuration", self.time.map(|time| duration(time.saturating_mul(rounds)))),
@@ -162,6 +166,10 @@ impl Region {
 
 fn duration(duration: Duration) -> Value {
     json!(format!("{}s", duration.as_secs()))
+}
+
+fn cuda(text: &str) -> Result<CudaVersion, &'static str> {
+    CudaVersion::parse(text).ok_or("write a version of CUDA such as 12.4, not that of a driver")
 }
 
 fn amount(text: &str) -> Result<String, &'static str> {

@@ -1,7 +1,7 @@
 // One member, down to its Nodes and their GPUs.
 
 import { linkTo, linkWith } from '../../lib/address.js';
-import { NONE, counted, gpuModel, money, number } from '../../lib/format.js';
+import { NONE, counted, gpuModel, moment, money, number } from '../../lib/format.js';
 import { html } from '../../lib/html.js';
 import { usePoll } from '../../lib/poll.js';
 import { withQuery } from '../../lib/query.js';
@@ -37,6 +37,14 @@ const NODES = [
   { title: 'Model', cell: (node) => node.model ?? NONE, style: 'whole extra' },
   { title: 'GPUs', cell: (node) => html`<div class="cells">${node.gpus.map(gpuCell)}</div>`, style: 'roomy' },
   { title: 'Jobs', cell: jobsOn, style: 'grow minor' },
+];
+
+/** @type {import('../../parts/table.js').Column<import('api').NodeFault & { node: string }>[]} */
+const FAULTS = [
+  { title: 'Node', cell: ({ node }) => html`<a href=${linkWith({ node })}>${node}</a>`, style: 'whole' },
+  { title: 'Time', cell: (fault) => moment(fault.time), style: 'whole extra' },
+  { title: 'Evidence', cell: (fault) => fault.message, style: 'grow' },
+  { title: 'Job', cell: (fault) => fault.job ?? NONE, style: 'minor' },
 ];
 
 /** @type {(gpu: FleetGpu, index: number) => import('../../lib/html.js').Content} */
@@ -88,6 +96,16 @@ function nodes(all, wanted) {
   return html`<${Panel} title="Nodes" note=${number(matching.length)} controls=${controls}>
     ${matching.length > 0 ? table(NODES, matching.slice(0, MOST_NODES)) : html`<${Empty} title="No Nodes to show" />`}
     <${LeftOut} count=${matching.length - MOST_NODES}>Filter to find them.<//>
+  <//>${faults(matching)}`;
+}
+
+/** @param {FleetNode[]} shown */
+function faults(shown) {
+  const all = shown.flatMap((node) => node.faults.map((fault) => ({ ...fault, node: node.name })));
+  all.sort((one, other) => other.time.localeCompare(one.time));
+  return all.length > 0 && html`<${Panel} title="Faults" note=${number(all.length)}>
+    ${table(FAULTS, all.slice(0, MOST_NODES))}
+    <${LeftOut} count=${all.length - MOST_NODES}>Filter the Nodes to find them.<//>
   <//>`;
 }
 

@@ -18,6 +18,7 @@ pub mod idle;
 pub mod job_names;
 pub mod models;
 pub mod needs;
+pub mod node_health;
 pub mod past;
 pub mod plans;
 pub mod prices;

@@ -23,6 +23,7 @@ pub fn of(verb: &Verb) -> Need {
         Verb::OpenApi => return Need::Login(Action::on_path("get", routes::OPENAPI.path)),
         Verb::Queue | Verb::Top => return Need::Filtered(Action::new("list", JOB)),
         Verb::Use(verb) => return gpu_use::need(verb),
+        Verb::Node(verb) => super::node_health::right(verb),
         Verb::Idle(verb) => return idle::need(verb),
         Verb::Console(verb) => return console::need(verb),
         Verb::Session(verb) => return sessions::need(verb),

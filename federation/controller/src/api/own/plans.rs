@@ -101,7 +101,12 @@ pub async fn explanation(call: &Call, state: &State, object: &Object) -> Result<
     let (_, mirrors) = call.api.mirrors.list(Some(&key.namespace));
     let mirrors: Vec<_> = mirrors.filter(|mirror| mirror.pod.job == *key).collect();
     let pods = mirrors.iter().map(|mirror| (&mirror.member, &mirror.pod)).collect();
-    let observed = Observed { pods, gpu_use: &call.api.hub.gpu_use(), now: now() };
+    let read_logs = Action {
+        subresource: "log".to_owned(),
+        ..Action::new("get", muster_model::kinds::POD).within(&key.namespace)
+    };
+    let shows_logs = crate::api::access::authz::has(call, &read_logs);
+    let observed = Observed { pods, shows_logs, gpu_use: &call.api.hub.gpu_use(), now: now() };
     let planned = planned.as_ref().map(|explained| (&explained.report, explained.position));
     let Some(mut answer) = why::explain(state, object, &observed, planned, &viewer) else { return Ok(None) };
     answer.estimate = estimates::of_job(call, object, &answer).await;

@@ -19,6 +19,7 @@ use super::files::{self, FilesVerb, ResultsVerb, usage};
 use super::gpu_use::{self, UseVerb};
 use super::idle::{self, IdleVerb};
 use super::models::{self, ModelVerb};
+use super::node_health::{self, NodeVerb};
 use super::replica_set::{self, SetVerb};
 use super::replicas::{all_replicas, own_replica};
 use super::{
@@ -130,6 +131,8 @@ pub enum Verb {
     Use(UseVerb),
     /// Idle jobs.
     Idle(IdleVerb),
+    /// The health of Nodes.
+    Node(NodeVerb),
     /// The console's views.
     Console(ConsoleVerb),
     /// The console's login.
@@ -209,6 +212,7 @@ fn of_other_modules(method: &Method, rest: &[&str]) -> Option<(Verb, Method)> {
         .or_else(|| as_verb(chaos::route(method, rest), Verb::Chaos))
         .or_else(|| as_verb(gpu_use::route(rest), Verb::Use))
         .or_else(|| as_verb(idle::route(rest), Verb::Idle))
+        .or_else(|| as_verb(node_health::route(rest), Verb::Node))
         .or_else(|| as_verb(console::route(rest), Verb::Console))
 }
 
@@ -242,6 +246,7 @@ pub async fn answer(call: &Call, verb: Verb, body: Bytes) -> Answered {
         Verb::Users(verb) => Box::pin(endpoints::answer(call, verb, &body)).await,
         Verb::Sealing(verb) => Box::pin(sealing::answer(call, verb, body)).await,
         Verb::Use(verb) => Box::pin(gpu_use::answer(call, verb, &body)).await,
+        Verb::Node(verb) => Box::pin(node_health::answer(call, verb, &body)).await,
         Verb::Idle(verb) => Box::pin(idle::answer(call, verb, &body)).await,
         Verb::Console(verb) => Box::pin(console::answer(call, verb, &body)).await,
         Verb::Session(verb) => Box::pin(sessions::answer(call, verb, &body)).await,

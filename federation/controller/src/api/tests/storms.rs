@@ -97,6 +97,7 @@ fn hello(number: usize) -> ToHub {
         capabilities: muster_model::Added::default(),
         file_support: muster_model::FileSupport::default(),
         notices: muster_model::Notices::default(),
+        hardware: muster_model::Added::default(),
     };
     ToHub::Hello(Hello { incarnation, capacity, attempts: vec![], held: vec![] })
 }

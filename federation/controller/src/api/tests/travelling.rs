@@ -53,6 +53,8 @@ fn attempt(state: &State, namespace: &str, body: &str, epoch: u64) -> Arc<Desire
         checkpoint: None,
         direct_data: Vec::new(),
         data: vec![],
+        faults: muster_model::FaultCounts::default(),
+        quarantined: Vec::new(),
     })
 }
 

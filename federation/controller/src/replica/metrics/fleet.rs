@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use muster_api::words::Health;
 use muster_core::{GpuStates, State};
 use muster_model::{
     Availability, BurstPool, FleetUse, GameDay, GameDayPhase, GpuModel, GpuSource, IntentPhase, Kind,
-    MemberName, Object, UseReport, UseSource, Verdict, kinds,
+    MemberName, NodeHealth, Object, UseReport, UseSource, Verdict, kinds,
 };
+use muster_views::node_health::health;
 
 use super::page::{Page, dollars, units};
 
@@ -15,6 +17,7 @@ struct Member<'a> {
     availability: Availability,
     report: Option<&'a UseReport>,
     is_simulated: bool,
+    health: &'a NodeHealth,
     gpus: BTreeMap<GpuModel, GpuStates>,
 }
 
@@ -23,6 +26,7 @@ pub fn write(page: &mut Page, state: &State, gpu_use: &FleetUse) {
     let members: Vec<Member<'_>> = objects.filter_map(|object| Member::of(object, state, gpu_use)).collect();
     contact(page, &members);
     gpus(page, &members);
+    nodes(page, &members);
     transfers(page, state);
     pools(page, state);
     game_days(page, state);
@@ -46,6 +50,7 @@ impl<'a> Member<'a> {
             is_simulated: has_simulated_samples
                 || object.cluster()?.status.gpu_source == GpuSource::Simulated,
             gpus: state.gpu_states(object, gpu_use),
+            health: &object.cluster()?.status.health,
         })
     }
 }
@@ -99,6 +104,25 @@ fn gpus(page: &mut Page, members: &[Member<'_>]) {
         let gpus = member.report.into_iter().flat_map(|report| &report.attempts).flat_map(|used| &used.gpus);
         if let Some(bytes) = gpus.filter_map(|gpu| gpu.memory_bytes).reduce(u64::saturating_add) {
             family.add(&[("member", member.name)], bytes);
+        }
+    }
+}
+
+fn nodes(page: &mut Page, members: &[Member<'_>]) {
+    let mut family = page.gauge("muster_nodes_unhealthy", "Nodes that are quarantined or suspect.");
+    for member in members {
+        for (state, wanted) in [("quarantined", Health::Quarantined), ("suspect", Health::Suspect)] {
+            let count = member.health.present().filter(|(_, record)| health(record) == wanted).count();
+            family.add(&[("member", member.name), ("state", state)], count);
+        }
+    }
+    let mut family =
+        page.gauge("muster_node_quarantined", "1 for each quarantined Node, with the kind of evidence.");
+    for member in members {
+        for (_, record) in member.health.present() {
+            let Some(cause) = &record.quarantine else { continue };
+            family
+                .add(&[("member", member.name), ("node", &record.name), ("evidence", cause.kind.word())], 1);
         }
     }
 }

@@ -82,6 +82,7 @@ fn topic_of(event: &EventSpec) -> Option<NotifierTopic> {
         "Lapsed" | "ClusterUnreachable" | "DeclaredLost" if about.is(kinds::CLUSTER) => {
             NotifierTopic::MemberLost
         }
+        "NodeQuarantined" | "NodeReleased" if about.is(kinds::CLUSTER) => NotifierTopic::NodeHealth,
         "GameDayStarted" | "GameDayEnded" => NotifierTopic::GameDay,
         _ if about.is(kinds::BUDGET) => NotifierTopic::Budget,
         _ => return None,

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use muster_model::{
-    Checkpoint, DurationMs, GpuChoice, GpuChoices, GpuModel, PartitionPolicy, PlacementSpec, SpotUse,
-    SpreadOver,
+    Checkpoint, CudaVersion, DurationMs, GpuChoice, GpuChoices, GpuModel, PartitionPolicy, PlacementSpec,
+    SpotUse, SpreadOver,
 };
 use serde_json::Value;
 
@@ -30,6 +30,7 @@ pub(crate) fn read(at: &At<'_>, grace: DurationMs) -> Result<PlacementSpec, Vec<
         max_hourly_cost: scalar::money(&at.field("maxHourlyCost"), &mut errors),
         expected_duration: scalar::positive_duration(&at.field("expectedDuration"), &mut errors),
         restart_time: scalar::positive_duration(&at.field("restartTime"), &mut errors),
+        cuda: cuda(&at.field("cuda"), &mut errors),
         deadline: scalar::time(&at.field("deadline"), &mut errors),
         checkpoint: checkpoint(&at.field("checkpoint"), &mut errors),
         partition_policy: variant(
@@ -170,4 +171,12 @@ fn check_fence(at: &At<'_>, spec: &PlacementSpec, grace: DurationMs, errors: &mu
             if field.is_set() { field.value.clone() } else { Value::from(scalar::duration_text(after)) };
         errors.push(FieldError::invalid(field.path, &shown, detail));
     }
+}
+
+fn cuda(at: &At<'_>, errors: &mut Vec<FieldError>) -> Option<CudaVersion> {
+    let version = CudaVersion::parse(at.some_text()?);
+    if version.is_none() {
+        errors.push(at.invalid("must be a version of CUDA in quotes, such as \"12.4\""));
+    }
+    version
 }

@@ -11,7 +11,7 @@ use super::team_settings;
 use crate::kinds::fields::at::{object_in, objects_in, remove_field, set_default};
 use crate::resource::Resource;
 
-/// Holds `requests`, `limits`, `env` and `envFrom` as JSON.
+/// Holds `requests`, `limits`, `env`, `envFrom` and `hangTimeout` as JSON.
 const ANNOTATION: &str = "muster.sh/container-defaults";
 
 /// Gives an updated job the defaults of the stored one.
@@ -33,6 +33,13 @@ pub fn add_team_settings(resource: &Resource, job: &mut Value, namespace: &Objec
     let recorded = job["metadata"]["annotations"][ANNOTATION].as_str().unwrap_or_default();
     defaults.extend(serde_json::from_str::<Map<String, Value>>(recorded).unwrap_or_default());
     set(resource, job, Some(&json!(defaults).to_string()));
+}
+
+/// Returns the hang timeout that a job's namespace had, or null.
+pub(super) fn hang_timeout(job: &Value) -> Value {
+    let recorded = job["metadata"]["annotations"][ANNOTATION].as_str();
+    let defaults = recorded.and_then(|text| serde_json::from_str::<Value>(text).ok());
+    defaults.unwrap_or_default()["hangTimeout"].clone()
 }
 
 /// Returns an owner's body with the variables and Secrets that its jobs will get.

@@ -13,6 +13,7 @@ pub(super) mod opaque;
 pub(super) mod preview;
 pub mod render;
 pub(super) mod reread;
+mod resilience;
 pub(super) mod rows;
 pub(super) mod select;
 pub(super) mod team_settings;

@@ -1,10 +1,11 @@
-//! The Secrets and the MLflow server that a Namespace's annotations give to all of its jobs.
+//! The Secrets, the MLflow server and the hang timeout that a Namespace's annotations give to its jobs.
 
-use muster_model::Object;
+use muster_model::{HANG_ANNOTATION, Object};
 use serde_json::{Map, Value, json};
 
 use super::select::annotation;
 use crate::field::FieldError;
+use crate::kinds::fields::at::At;
 use crate::validate::names;
 
 /// Names of Secrets, separated by commas.
@@ -19,7 +20,7 @@ pub fn mlflow_uri(namespace: &Object) -> Option<String> {
     setting(namespace, MLFLOW_URI)
 }
 
-/// Returns the `env` and `envFrom` that each container gets, as far as there are any.
+/// Returns the `env` and `envFrom` that each container gets, and the `hangTimeout`, as far as there are any.
 pub(crate) fn container_defaults(namespace: &Object) -> Map<String, Value> {
     let lists = [SECRETS, MLFLOW_SECRET].map(|name| setting(namespace, name).unwrap_or_default());
     let secrets = lists.iter().flat_map(|list| secret_names(list));
@@ -27,6 +28,9 @@ pub(crate) fn container_defaults(namespace: &Object) -> Map<String, Value> {
     let mut defaults = Map::new();
     if !sources.is_empty() {
         defaults.insert("envFrom".to_owned(), sources.into());
+    }
+    if let Some(timeout) = setting(namespace, HANG_ANNOTATION) {
+        defaults.insert("hangTimeout".to_owned(), timeout.into());
     }
     if let Some(uri) = mlflow_uri(namespace) {
         defaults.insert("env".to_owned(), json!([{"name": "MLFLOW_TRACKING_URI", "value": uri}]));
@@ -37,13 +41,15 @@ pub(crate) fn container_defaults(namespace: &Object) -> Map<String, Value> {
 /// Checks the annotations that a write changes. A wrong one would fail all jobs of the namespace.
 pub(crate) fn check(namespace: &Value, old: Option<&Value>) -> Vec<FieldError> {
     let mut errors = Vec::new();
-    for name in [SECRETS, MLFLOW_SECRET, MLFLOW_URI] {
+    for name in [SECRETS, MLFLOW_SECRET, MLFLOW_URI, HANG_ANNOTATION] {
         let text = namespace["metadata"]["annotations"][name].as_str().unwrap_or_default();
         if text.is_empty() || old.is_some_and(|old| old["metadata"]["annotations"][name] == text) {
             continue;
         }
         let field = format!("metadata.annotations[{name}]");
-        if name == MLFLOW_URI && !is_address(text) {
+        if name == HANG_ANNOTATION {
+            super::resilience::hang_timeout(&At::root(&json!(text), field), &mut errors);
+        } else if name == MLFLOW_URI && !is_address(text) {
             let rule = format!(
                 "must be an address such as https://mlflow.example.com; name its login's Secret in {MLFLOW_SECRET}"
             );

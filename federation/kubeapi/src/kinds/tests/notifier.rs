@@ -10,7 +10,7 @@ fn wrong_fields_are_named() {
     let text = "metadata: {name: chat, namespace: a}\nspec: {url: 'file:///a', events: [Idle, Lunch]}";
     expect![[r#"
         spec.url: Invalid value: "file:///a": must be an http or https URL
-        spec.events[1]: Unsupported value: "Lunch": supported values: "JobCompleted", "JobFailed", "Idle", "Budget", "MemberLost", "GameDay", "Outputs"
+        spec.events[1]: Unsupported value: "Lunch": supported values: "JobCompleted", "JobFailed", "Idle", "Budget", "MemberLost", "GameDay", "Outputs", "NodeHealth"
         spec.secretName: Required value: JSON is signed: name a Secret that has the key signingKey"#]].assert_eq(&reading(&KIND, text));
 }
 

@@ -1,13 +1,15 @@
-//! The actions on a Node of a Kubernetes cluster. Other members are cordoned as a whole.
+//! The actions on a Node. Any can be quarantined, but only those of Kubernetes clusters are cordoned and drained.
 //!
 //! A drain has the steps of `kubectl drain`: a cordon, and then an eviction of each pod.
 
 use std::collections::BTreeSet;
 
 use muster_api::actions::{ApiRequest, OfferedAction};
+use muster_api::routes;
 use muster_api::url::escape;
 use muster_kubeapi::access::Action;
-use muster_model::{Key, Uid, kinds};
+use muster_kubeapi::kinds::HealthCheck;
+use muster_model::{Key, Object, Uid, kinds};
 use serde_json::json;
 
 use super::offer::{Asker, counted, offer};
@@ -24,6 +26,29 @@ pub struct LivePod {
 
 pub fn cordon(node: &str, is_cordoned: bool) -> OfferedAction {
     fleet::cordon(is_cordoned, set_cordon(node, !is_cordoned))
+}
+
+/// Offers to quarantine a Node, or to release it.
+pub fn quarantine(asker: &Asker<'_>, member: &Object, node: &str) -> Option<OfferedAction> {
+    let health = &member.cluster().filter(|_| asker.may("drain", &member.key))?.status.health;
+    let names = [&*member.key.name, node];
+    let Some(cause) = health.get(node).and_then(|record| record.quarantine.as_ref()) else {
+        let request = requests::post(routes::QUARANTINE_NODE.uri(&names, &()), json!({}));
+        let effect = "It gets no new pods until you release it. Running pods continue.".to_owned();
+        return Some(offer("quarantine", "Quarantine", request, vec![effect]));
+    };
+    let when =
+        if HealthCheck::of(member).is_some() { "once it has passed its health check" } else { "at once" };
+    let effects = vec![
+        format!("The cause of its quarantine: {}.", cause.message),
+        format!("It takes jobs again {when}."),
+    ];
+    Some(offer(
+        "release",
+        "Release",
+        requests::post(routes::RELEASE_NODE.uri(&names, &()), json!({})),
+        effects,
+    ))
 }
 
 /// Whether the user may drain Nodes. The offer names the pods of every team, so it needs the right to list them too.

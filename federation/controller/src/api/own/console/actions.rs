@@ -89,15 +89,18 @@ async fn of_node(call: &Call, asker: &Asker<'_>, key: &Key) -> Result<Vec<Offere
     // The API cannot tell Nodes of one name apart.
     let [node] = &found.nodes[..] else { return Ok(Vec::new()) };
     let state = call.api.hub.stale();
-    let member = state.get(&Key::cluster(node.member.as_str())).and_then(|object| object.cluster());
+    let member = state.get(&Key::cluster(node.member.as_str()));
+    let quarantine = member.and_then(|member| nodes::quarantine(asker, member, &key.name));
+    let member = member.and_then(|object| object.cluster());
     if member.is_none_or(|member| !member.has(Capability::NodeControl)) || !asker.may("patch", key) {
-        return Ok(Vec::new());
+        return Ok(Vec::from_iter(quarantine));
     }
     let told: Value = serde_json::from_str(&node.json).unwrap_or_default();
     let mut offers = vec![nodes::cordon(&key.name, told["spec"]["unschedulable"] == true)];
     if nodes::may_drain(asker) {
         offers.extend(nodes::drain(asker, &key.name, &live_pods(call, node).await?));
     }
+    offers.extend(quarantine);
     Ok(offers)
 }
 

@@ -1,6 +1,7 @@
 //! `muster.sh/v1alpha1 Cluster`: a member of the federation.
 
 mod declared;
+mod health_check;
 mod read;
 mod show;
 
@@ -8,6 +9,7 @@ mod show;
 mod tests;
 
 pub use declared::{Occasion, joined_document, redeclare};
+pub use health_check::HealthCheck;
 pub use read::{cluster_document, complete_labels};
 
 use crate::kinds::stored::column::{AGE, NAME, text, wide};

@@ -58,6 +58,7 @@ pub(super) fn validate(object: &Value, _: Option<&Value>) -> Vec<FieldError> {
     for taint in spec.field("taints").items() {
         check_taint(&taint, &mut errors);
     }
+    super::health_check::validate(&spec, &mut errors);
     let limit = spec.field("transferLimit");
     if scalar::units(&limit, &mut errors) == Some(0) {
         errors.push(limit.invalid("must be greater than 0"));

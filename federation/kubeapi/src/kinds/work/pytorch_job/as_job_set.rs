@@ -2,12 +2,17 @@
 //!
 //! When one process fails, the others would wait for it. So all restart, up to `runPolicy.backoffLimit` times.
 
-use muster_model::DurationMs;
+use std::sync::Arc;
+
+use muster_model::{DurationMs, Spec};
 use serde_json::{Value, json};
 
 use super::default::{JOB_NAME, MASTER, NODES, NPROC, WORLD_SIZE};
+use super::elastic;
 use super::replica_types::{ReplicaType, TYPES};
+use crate::field::FieldError;
 use crate::kinds::fields::at::At;
+use crate::kinds::stored::kind::Reading;
 use crate::kinds::work::as_job_set::{AsJobSet, Group};
 
 /// Pod labels in addition to the job's name.
@@ -29,8 +34,33 @@ const FIELDS: &[(&str, &str)] = &[
     ("spec.ttlSecondsAfterFinished", "spec.runPolicy.ttlSecondsAfterFinished"),
 ];
 
-/// A PyTorchJob as a JobSet.
+/// Reads a validated PyTorchJob.
+pub(super) fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
+    let mut reading = as_job_set(object).read()?;
+    if let (Spec::Job(job), Some(sizes)) =
+        (&mut reading.spec, elastic::sizes(&At::root(&object["spec"], "spec")))
+    {
+        let rules = &mut Arc::make_mut(job).rules;
+        rules.sizes = Some(sizes);
+        // A rank that completed at another size proves nothing.
+        rules.gang_restart = true;
+    }
+    Ok(reading)
+}
+
+/// A PyTorchJob as a JobSet, with the most workers that it may have.
 pub(super) fn as_job_set(object: &Value) -> AsJobSet {
+    let Some(sizes) = elastic::sizes(&At::root(&object["spec"], "spec")) else {
+        return with_its_replicas(object);
+    };
+    let mut largest = object.clone();
+    if let Some(replicas) = largest.pointer_mut("/spec/pytorchReplicaSpecs/Worker/replicas") {
+        *replicas = json!(sizes.max);
+    }
+    with_its_replicas(&largest)
+}
+
+fn with_its_replicas(object: &Value) -> AsJobSet {
     let root = At::root(object, "");
     let (replicas, policy) = (root.down(&["spec", "pytorchReplicaSpecs"]), root.down(&["spec", "runPolicy"]));
     let types: Vec<ReplicaType> = TYPES.into_iter().filter(|one| replicas.field(one.name).is_set()).collect();
@@ -47,7 +77,8 @@ pub(super) fn as_job_set(object: &Value) -> AsJobSet {
     // A job with a master succeeds when the master does.
     let decides: Vec<&str> = types.iter().filter(|one| one.name == "Master").map(|one| one.pods).collect();
     let jobs: Vec<Value> = types.iter().map(|one| job(&replicas.field(one.name), one.pods)).collect();
-    let limit = policy.field("backoffLimit");
+    let limit =
+        policy.field("backoffLimit").int().or(root.down(&["spec", "elasticPolicy", "maxRestarts"]).int());
     let mut set = json!({
         "metadata": root.field("metadata").value,
         "spec": {
@@ -55,7 +86,7 @@ pub(super) fn as_job_set(object: &Value) -> AsJobSet {
             "ttlSecondsAfterFinished": policy.field("ttlSecondsAfterFinished").value,
             "successPolicy": {"operator": "All", "targetReplicatedJobs": decides},
             "failurePolicy": {
-                "maxRestarts": limit.int().unwrap_or(BACKOFF_LIMIT.into()),
+                "maxRestarts": limit.unwrap_or(BACKOFF_LIMIT.into()),
                 "rules": rules,
             },
             "replicatedJobs": jobs,

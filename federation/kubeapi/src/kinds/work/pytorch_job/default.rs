@@ -2,6 +2,7 @@
 //! The variables are stored in the templates and refer to pod labels, so a copy with another name or more workers stays
 //! correct.
 
+use muster_model::GangSizes;
 use serde_json::{Map, Value, json};
 
 use super::replica_types::TYPES;
@@ -12,8 +13,8 @@ use crate::kinds::work::as_job_set::{from_label, set_variables};
 const PORT: &str = "23456";
 /// Pod labels that supply the environment's values.
 pub(super) const MASTER: &str = "muster.sh/master";
-pub(super) const WORLD_SIZE: &str = "muster.sh/world-size";
-pub(super) const NODES: &str = "muster.sh/nodes";
+pub(super) const WORLD_SIZE: &str = GangSizes::WORLD_SIZE_LABEL;
+pub(super) const NODES: &str = GangSizes::NODES_LABEL;
 pub(super) const NPROC: &str = "muster.sh/nproc-per-node";
 pub(super) const JOB_NAME: &str = "training.kubeflow.org/job-name";
 const RANK: &str = "muster.sh/rank";
@@ -38,7 +39,8 @@ const FIXED: [(&str, &str); 3] =
 /// Applies defaults to a PyTorchJob.
 pub(super) fn default(object: &mut Value) {
     let Some(spec) = object.as_object_mut().and_then(|top| object_in(top, "spec")) else { return };
-    set_default(spec, "nprocPerNode", "auto");
+    let of_policy = spec.get("elasticPolicy").and_then(|policy| policy["nProcPerNode"].as_u64());
+    set_default(spec, "nprocPerNode", of_policy.map_or("auto".to_owned(), |count| count.to_string()));
     let Some(replicas) = spec.get_mut("pytorchReplicaSpecs").and_then(Value::as_object_mut) else { return };
     for one in TYPES {
         let Some(replica) = replicas.get_mut(one.name).and_then(Value::as_object_mut) else { continue };

@@ -9,6 +9,7 @@
 
 mod as_job_set;
 mod default;
+mod elastic;
 mod replica_types;
 mod show;
 mod validate;
@@ -33,10 +34,10 @@ pub(crate) static KIND: StoredKind = StoredKind {
         origin: Origin::Custom,
         default: default::default,
         validate: validate::validate,
-        quirks: Quirks { suspend_pointer: "/spec/runPolicy/suspend", ..Quirks::NONE },
+        quirks: Quirks { suspend_pointer: "/spec/runPolicy/suspend", warn: elastic::warn, ..Quirks::NONE },
         ..NAMESPACED
     },
-    read: |object| as_job_set::as_job_set(object).read(),
+    read: as_job_set::read,
     show: show::show,
     cells: show::cells,
 };

@@ -83,10 +83,8 @@ fn what_is_wrong_is_told_by_the_fields_that_people_wrote() {
         ],
     );
     refused(
-        &with("future: null", "elasticPolicy: {minReplicas: 1}"),
-        &expect![[
-            r#"spec.elasticPolicy: Invalid value: {"minReplicas":1}: is not supported: all replicas get their places together; leave it out"#
-        ]],
+        &with("future: null", "elasticPolicy: {minReplicas: 3, maxReplicas: 2}"),
+        &expect!["spec.elasticPolicy.minReplicas: Invalid value: 3: must not exceed maxReplicas"],
     );
     refused(
         &with("backoffLimit: 3", "backoffLimit: -1"),

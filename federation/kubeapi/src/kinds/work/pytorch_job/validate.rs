@@ -35,11 +35,7 @@ pub(super) fn validate(object: &Value, old: Option<&Value>) -> Vec<FieldError> {
     if masters.int().is_some_and(|count| count != 1) {
         errors.push(masters.invalid("must be 1"));
     }
-    let elastic = spec.field("elasticPolicy");
-    if elastic.is_set() {
-        errors
-            .push(elastic.invalid("is not supported: all replicas get their places together; leave it out"));
-    }
+    super::elastic::validate(&spec, &mut errors);
     if errors.is_empty() {
         errors.extend(as_job_set(object).validate());
     }
@@ -51,7 +47,8 @@ pub(super) fn validate(object: &Value, old: Option<&Value>) -> Vec<FieldError> {
 
 /// Rejects changes to immutable fields. A job may still be suspended or kept for longer.
 fn unchanged(old: &At<'_>, new: &At<'_>, errors: &mut Vec<FieldError>) {
-    let whole = ["pytorchReplicaSpecs", "nprocPerNode"].map(|field| (old.field(field), new.field(field)));
+    let whole = ["pytorchReplicaSpecs", "nprocPerNode", "elasticPolicy"]
+        .map(|field| (old.field(field), new.field(field)));
     let (was, is) = (old.field("runPolicy"), new.field("runPolicy"));
     let of_policy = FIXED.map(|field| (was.field(field), is.field(field)));
     for (_, is) in whole.into_iter().chain(of_policy).filter(|(was, is)| was.value != is.value) {
