@@ -25,8 +25,7 @@ impl Step<'_> {
         self.check_quarantine(&object.key, &part(&exchange.claims))?;
         self.take_claims(member, &part(&exchange.claims))?;
         let claims = replaced(&assignment.claims, &given_up, &exchange.claims);
-        self.pay_rent(attempt, self.time);
-        let rented = self.rented_gpus(&part(&claims), self.time);
+        let rented = self.move_rent(attempt, &part(&claims));
         let object = self.change_job(&object, |job| {
             if let Some(attempt) = &mut job.attempt {
                 attempt.rented = rented;

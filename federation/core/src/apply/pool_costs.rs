@@ -78,6 +78,19 @@ impl Step<'_> {
         }
     }
 
+    /// Returns the rented GPUs of an attempt that gets other Nodes now, and pays for those that it had.
+    pub(super) fn move_rent(&mut self, attempt: &Attempt, new: &Assignment) -> Vec<RentedGpus> {
+        let rented = self.rented_gpus(new, self.time);
+        let amount = |gpus: &RentedGpus| (gpus.intent, gpus.gpu_milli);
+        let is_unchanged = rented.iter().map(amount).eq(attempt.rented.iter().map(amount));
+        // The member may yet report an earlier end, so nothing is paid sooner than necessary.
+        if is_unchanged && self.state.feature_level >= level::NODE_HEALTH {
+            return attempt.rented.clone();
+        }
+        self.pay_rent(attempt, self.time);
+        rented
+    }
+
     /// Books the cost of a removed member beyond that of its jobs. `intent` still has its account.
     pub(super) fn book_overhead(&mut self, pool: &Object, intent: &Intent) {
         if let Some(run) = self.state.overhead(pool, intent, self.time) {

@@ -132,8 +132,13 @@ impl Hub {
         let Spec::BurstPool(mut spec) = pool_spec(1) else { panic!("no pool") };
         Arc::make_mut(&mut spec).host = PoolHost(host.map(MemberName::new));
         self.0.ok(create(pool_key(), 50, Spec::BurstPool(spec)));
-        let request =
-            BurstCommand::Request { pool: pool_key(), uid: Uid(50), hourly: usd(20), because: "".into() };
+        let request = BurstCommand::Request {
+            pool: pool_key(),
+            uid: Uid(50),
+            hourly: usd(20),
+            because: "".into(),
+            more: 0,
+        };
         self.0.ok(Command::Burst(Box::new(request)));
     }
 
@@ -363,6 +368,24 @@ fn a_node_group_is_paid_for_the_pods_on_its_nodes_even_after_it_has_lost_them() 
     hub.remove_member(5);
     hub.end(6, &job);
     assert_eq!(hub.booked(), ["spot 72.00", "j 32.00"]);
+}
+
+#[test]
+fn an_exchange_after_the_end_of_a_job_takes_nothing_from_the_overhead() {
+    let (mut hub, job) = (Hub::new(), job_key("j"));
+    hub.0.ok(Command::RaiseFeatureLevel { level: level::NODE_HEALTH });
+    let member = hub.rent(None).member;
+    hub.join(&member);
+    hub.place("j", 100, 1, member.as_str());
+    hub.start(2, &job);
+    let claim = |node| vec![PodClaim { pod_set: 0, node, pods: 1 }];
+    hub.report(3, &job, ReportedState::Running { since: hour(2) }, claim(0));
+    let exchange = Exchange { job: job.clone(), epoch: hub.epoch(&job), claims: claim(1) };
+    let answer = hub.at(4).ok(Command::CommitPlan(Plan { exchanges: vec![exchange], ..Plan::default() }));
+    assert!(matches!(answer, Answer::Planned(planned) if planned.rejected.is_empty()));
+    hub.report(5, &job, stopped(3), Vec::new());
+    hub.remove_member(6);
+    assert_eq!(hub.booked(), ["j 8.00", "spot 92.00"]);
 }
 
 #[cfg(debug_assertions)]
