@@ -1,7 +1,10 @@
 //! The record of faults that the hub keeps for each Node, and the rules of quarantine (decision 0128).
 
 use std::collections::BTreeSet;
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
+
+use siphasher::sip::SipHasher13;
 
 use crate::{DurationMs, Key, MemberName, Principal, TimeMs, Uid, mutant};
 
@@ -17,10 +20,17 @@ const ABSENT_MAX: usize = 256;
 const CHECK_PAUSE: DurationMs = DurationMs::HOUR;
 
 /// The records of a member's Nodes, sorted by name. A Node on which nothing has failed has none.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct NodeHealth {
-    /// Shared, because each grant copies its member.
-    pub records: Arc<Vec<Arc<NodeRecord>>>,
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NodeHealth(Option<Arc<Records>>);
+
+/// Each grant copies and hashes its member and asks for the closed Nodes, so none of that reads the records.
+#[derive(Debug, PartialEq, Eq)]
+struct Records {
+    checksum: u64,
+    quarantined: BTreeSet<u32>,
+    /// The record of the open Node with the newest fault.
+    newest: Option<Arc<NodeRecord>>,
+    all: Vec<Arc<NodeRecord>>,
 }
 
 /// What has gone wrong on one Node.
@@ -107,19 +117,29 @@ pub enum NodeRuling {
 }
 
 impl NodeHealth {
+    /// Returns all records.
+    pub fn records(&self) -> &[Arc<NodeRecord>] {
+        self.0.as_ref().map_or(&[], |records| &records.all)
+    }
+
     /// Returns the record of the Node with this name.
     pub fn get(&self, name: &str) -> Option<&NodeRecord> {
-        self.search(name).ok().map(|at| &*self.records[at])
+        self.search(name).ok().map(|at| &*self.records()[at])
     }
 
     /// Returns the records of the present Nodes, with their positions.
     pub fn present(&self) -> impl Iterator<Item = (u32, &NodeRecord)> {
-        self.records.iter().filter_map(|record| Some((record.position?, &**record)))
+        self.records().iter().filter_map(|record| Some((record.position?, &**record)))
+    }
+
+    /// Returns the record of the open Node whose last fault is the newest.
+    pub fn last_to_fail(&self) -> Option<&NodeRecord> {
+        self.0.as_ref()?.newest.as_deref()
     }
 
     /// Returns the positions of the quarantined Nodes.
     pub fn quarantined(&self) -> BTreeSet<u32> {
-        self.present().filter(|(_, record)| record.quarantine.is_some()).map(|(node, _)| node).collect()
+        self.0.as_ref().map(|records| records.quarantined.clone()).unwrap_or_default()
     }
 
     /// Returns the positions of the Nodes that quarantine closes to the jobs of a namespace.
@@ -141,27 +161,27 @@ impl NodeHealth {
         closed < nodes.div_ceil(10) || mutant!(checks_close_all_nodes)
     }
 
-    /// Inserts or replaces a record, or removes one that says nothing.
+    /// Inserts or replaces a record, or removes one that says nothing. O(records)
     pub fn set(&mut self, record: NodeRecord) {
-        let found = self.search(&record.name);
-        let records = Arc::make_mut(&mut self.records);
-        match (found, record.is_blank()) {
+        let mut records = self.records().to_vec();
+        match (self.search(&record.name), record.is_blank()) {
             (Ok(at), true) => drop(records.remove(at)),
             (Ok(at), false) => records[at] = Arc::new(record),
             (Err(at), false) => records.insert(at, Arc::new(record)),
             (Err(_), true) => {}
         }
+        *self = records.into();
     }
 
     /// Updates the positions, since a new Node may take that of a removed one. `names` are by position.
     pub fn follow_names(&mut self, names: &[Arc<str>]) {
-        let mut positions = vec![None; self.records.len()];
+        let mut records = self.records().to_vec();
+        let mut positions = vec![None; records.len()];
         for (position, name) in (0..).zip(names) {
             if let Ok(at) = self.search(name) {
                 positions[at] = Some(position);
             }
         }
-        let records = Arc::make_mut(&mut self.records);
         for (record, position) in records.iter_mut().zip(positions) {
             if record.position != position {
                 Arc::make_mut(record).position = position;
@@ -173,10 +193,35 @@ impl NodeHealth {
         absent.truncate(absent.len().saturating_sub(ABSENT_MAX));
         let surplus: BTreeSet<&str> = absent.iter().map(|record| &*record.name).collect();
         records.retain(|record| !surplus.contains(&*record.name));
+        if records != self.records() {
+            *self = records.into();
+        }
     }
 
     fn search(&self, name: &str) -> Result<usize, usize> {
-        self.records.binary_search_by(|record| (*record.name).cmp(name))
+        self.records().binary_search_by(|record| (*record.name).cmp(name))
+    }
+}
+
+impl From<Vec<Arc<NodeRecord>>> for NodeHealth {
+    fn from(all: Vec<Arc<NodeRecord>>) -> NodeHealth {
+        if all.is_empty() {
+            return NodeHealth(None);
+        }
+        let mut hasher = SipHasher13::new();
+        Hash::hash(&all, &mut hasher);
+        let closed = all.iter().filter(|record| record.quarantine.is_some());
+        let quarantined = closed.filter_map(|record| record.position).collect();
+        let open = all.iter().filter(|record| record.quarantine.is_none() && record.position.is_some());
+        let faulty = open.filter(|record| record.last_fault().is_some());
+        let newest = faulty.max_by_key(|record| (record.last_fault(), record.position)).cloned();
+        NodeHealth(Some(Arc::new(Records { checksum: hasher.finish(), quarantined, newest, all })))
+    }
+}
+
+impl Hash for NodeHealth {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.0.as_ref().map(|records| records.checksum).hash(state);
     }
 }
 

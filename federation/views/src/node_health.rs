@@ -47,7 +47,7 @@ pub(crate) fn faults(record: &NodeRecord, visible: &Visibility) -> Vec<NodeFault
 fn selected(member: &Object, query: &NodeQuery) -> Vec<NodeRecord> {
     let Some(status) = member.cluster().map(|cluster| &cluster.status) else { return Vec::new() };
     let mut records: Vec<NodeRecord> =
-        status.health.records.iter().map(|record| NodeRecord::clone(record)).collect();
+        status.health.records().iter().map(|record| NodeRecord::clone(record)).collect();
     if query.node.is_none() && query.all != Some(true) {
         records.retain(|record| !record.faults.is_empty());
         return records;

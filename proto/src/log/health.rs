@@ -1,9 +1,14 @@
 //! The faults of Nodes and jobs.
 
+use std::sync::Arc;
+
 use muster_model::{
     AttemptFaults, CudaVersion, Driver, Evidence, FaultCounts, Hang, Hardware, JobFaults, JudgeNode,
     NodeFault, NodeHealth, NodeName, NodeRecord, NodeRuling, NodeSignal, PodFault, PodFaultKind, RankState,
 };
+
+use super::durable::{Durable, value};
+use super::{FieldError, pb};
 
 durable_enums! {
     Evidence { Signal, Check, Administrator, Lost, Retry, Streak, Hang, Injected }
@@ -14,7 +19,6 @@ durable_enums! {
 durable_newtypes!(CudaVersion(u32));
 
 durable_structs! {
-    NodeHealth => NodeHealth { records: records }
     NodeRecord => NodeRecord {
         name: name,
         position: position,
@@ -37,4 +41,17 @@ durable_structs! {
     JobFaults => JobFaults { counts: counts required, first_crash: first_crash, last_hang: last_hang }
     NodeName => NodeName { member: member, node: node }
     Hang => Hang { at: at_ms, ranks: ranks }
+}
+
+impl Durable for NodeHealth {
+    type Form = pb::NodeHealth;
+
+    fn form(&self) -> pb::NodeHealth {
+        pb::NodeHealth { records: self.records().iter().map(Durable::form).collect() }
+    }
+
+    fn read(form: pb::NodeHealth) -> Result<NodeHealth, FieldError> {
+        let records: Vec<Arc<NodeRecord>> = value("records", form.records)?;
+        Ok(records.into())
+    }
 }

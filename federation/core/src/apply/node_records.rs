@@ -1,6 +1,5 @@
 //! Changes the records of Nodes: by signals, health checks and administrators (decision 0128).
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use muster_model::{
@@ -96,8 +95,8 @@ impl Step<'_> {
 
     /// Erases the evidence that an injected fault has left on a member.
     pub(super) fn forget_injected(&mut self, member: &MemberName) {
-        let records = self.status_of(member).map(|status| Arc::clone(&status.health.records));
-        for record in records.iter().flat_map(|records| records.iter()) {
+        let Some(health) = self.status_of(member).map(|status| status.health.clone()) else { return };
+        for record in health.records() {
             let mut record = NodeRecord::clone(record);
             record.faults.retain(|fault| fault.kind != Evidence::Injected);
             self.store_record(member, record);
@@ -106,10 +105,9 @@ impl Step<'_> {
 
     /// Returns the claimed Nodes that quarantine closes to a job.
     pub(super) fn quarantined_in(&self, job: &Key, assignment: &Assignment) -> Vec<u32> {
-        let status = self.status_of(&assignment.member).filter(|status| !status.health.records.is_empty());
-        let Some(status) = status else { return Vec::new() };
-        let claimed: BTreeSet<u32> = assignment.claims.iter().map(|claim| claim.node).collect();
-        status.health.closed_to(&job.namespace).intersection(&claimed).copied().collect()
+        let Some(status) = self.status_of(&assignment.member) else { return Vec::new() };
+        let is_claimed = |node: &u32| assignment.claims.iter().any(|claim| claim.node == *node);
+        status.health.closed_to(&job.namespace).into_iter().filter(is_claimed).collect()
     }
 
     pub(super) fn check_quarantine(&self, job: &Key, assignment: &Assignment) -> Result<(), &'static str> {

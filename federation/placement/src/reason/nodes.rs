@@ -11,10 +11,9 @@ pub fn size_note(spec: &JobSpec) -> Option<String> {
 
 /// Says whether a job gets the open Node with the newest fault. Returns `None` if no open Node has had one.
 pub fn ranking(health: &NodeHealth, claims: &[PodClaim]) -> Option<String> {
-    let open = health.present().filter(|(_, record)| record.quarantine.is_none());
-    let (_, node, name) =
-        open.filter_map(|(node, record)| Some((record.last_fault()?, node, &record.name))).max()?;
-    let outcome =
-        if claims.iter().any(|claim| claim.node == node) { "but is needed" } else { "and is avoided" };
+    let record = health.last_to_fail()?;
+    let name = &record.name;
+    let is_claimed = claims.iter().any(|claim| Some(claim.node) == record.position);
+    let outcome = if is_claimed { "but is needed" } else { "and is avoided" };
     Some(format!("Nodes are ranked by the age of their last fault: {name} has the newest, {outcome}"))
 }

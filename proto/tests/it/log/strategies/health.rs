@@ -46,7 +46,7 @@ pub fn records() -> Of<NodeHealth> {
         check_due: option::of(time()),
         passed: option::of(time()),
     });
-    each!(NodeHealth { records: vec(record.prop_map(Arc::new), 0..2).prop_map(Arc::new) })
+    vec(record.prop_map(Arc::new), 0..2).prop_map(NodeHealth::from).boxed()
 }
 
 pub fn attempt_faults() -> Of<AttemptFaults> {
