@@ -5,6 +5,7 @@
 //! ```
 
 mod freeze;
+mod listeners;
 mod sources;
 mod watch;
 mod window;

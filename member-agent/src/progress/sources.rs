@@ -8,13 +8,12 @@ use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
 use muster_files::live::Folder;
 use muster_model::JobSpec;
-use muster_proto::federation::ExecStreams;
 
 use super::window::Look;
-use crate::backend::{Backend, ExecOptions, ExecOutput, LogOptions, PodFolder, PodId};
+use crate::backend::{Backend, LogOptions, PodFolder, PodId};
 
 /// How long one source may take.
-const PATIENCE: Duration = Duration::from_secs(20);
+pub(super) const PATIENCE: Duration = Duration::from_secs(20);
 const AT_ONCE: usize = 16;
 /// The end of a log that is kept. A progress bar can make one line megabytes long.
 const TAIL_BYTES: usize = 8 << 10;
@@ -164,19 +163,6 @@ pub(crate) async fn last_lines(
     let shown: Vec<&str> =
         text.lines().filter_map(|line| line.rsplit('\r').find(|part| !part.is_empty())).collect();
     shown.join("\n")
-}
-
-/// Waits for one byte from a pod's program. A container runtime logs a progress bar only when its line ends.
-pub(super) async fn hear_output(backend: Arc<dyn Backend>, pod: WatchedPod) -> bool {
-    let streams = ExecStreams { stdout: true, stderr: true, ..ExecStreams::default() };
-    let options = ExecOptions { container: pod.containers.first().cloned(), command: Vec::new(), streams };
-    let Ok(mut session) = backend.exec(pod.id, options).await else { return false };
-    while let Some(ExecOutput::Stdout(bytes) | ExecOutput::Stderr(bytes)) = session.output.recv().await {
-        if !bytes.is_empty() {
-            return true;
-        }
-    }
-    false
 }
 
 fn hash_of(value: &impl Hash) -> u64 {

@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use muster_member_machine::{Note, PodId};
-use muster_model::{AttemptFaults, Capability, DesiredAttempt, EventSeverity};
-use tokio::task::JoinSet;
+use muster_model::{AttemptFaults, DesiredAttempt, EventSeverity};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::sources::{Sources, WatchedPod, hear_output, last_lines};
+use super::listeners::Listeners;
+use super::sources::{Sources, WatchedPod, last_lines};
 use super::window::{Look, Window};
 use crate::backend::Backend;
 use crate::events::{Events, News};
@@ -18,8 +18,6 @@ use crate::shim::clock::{Clock as _, SystemClock};
 
 /// The failed looks in a row after which the job is told.
 const BLIND_LOOKS: u32 = 30;
-/// The pods whose unfinished lines are heard on a cluster. Progress bars come from the first rank.
-const HEARD_PODS: usize = 4;
 const LINES: u64 = 5;
 const LINES_BYTES_MAX: usize = 1_000;
 const LINES_PATIENCE: Duration = Duration::from_secs(3);
@@ -69,7 +67,7 @@ impl Subject {
     async fn run(self: Arc<Self>, mut sources: Sources) {
         let Some(timeout) = self.attempt.spec.rules.hang_timeout else { return };
         let mut window = Window::new(timeout.0, now_ms());
-        let mut listeners = JoinSet::new();
+        let mut listeners = Listeners::new(self.backend.clone(), self.pods.values());
         let mut failures = 0;
         loop {
             tokio::time::sleep(Duration::from_millis(window.next_look_ms.saturating_sub(now_ms()))).await;
@@ -79,7 +77,7 @@ impl Subject {
             if let (Err(error), BLIND_LOOKS) = (&result, failures) {
                 self.warn_of_blindness(error);
             }
-            let mut look = self.listen(result.unwrap_or(Look::Unobserved), &mut listeners);
+            let mut look = listeners.complete(result.unwrap_or(Look::Unobserved));
             if self.is_excused.swap(false, Ordering::Relaxed) && look == Look::Unchanged {
                 look = Look::Unobserved;
             }
@@ -89,23 +87,6 @@ impl Subject {
                     .tell(News::Hung { epoch: self.attempt.epoch, last_lines: self.last_lines().await });
             }
         }
-    }
-
-    /// Adds what listeners have heard to a look. They attach only to quiet pods, since a stalled one can block a busy program.
-    fn listen(&self, look: Look, listeners: &mut JoinSet<bool>) -> Look {
-        let ended: Vec<bool> = std::iter::from_fn(|| listeners.try_join_next()).flatten().collect();
-        if look != Look::Unchanged || !ended.is_empty() {
-            *listeners = JoinSet::new();
-        }
-        if look == Look::Unchanged
-            && listeners.is_empty()
-            && self.backend.capabilities().has(Capability::Images)
-        {
-            for pod in self.pods.values().take(HEARD_PODS) {
-                listeners.spawn(hear_output(self.backend.clone(), pod.clone()));
-            }
-        }
-        if ended.contains(&true) { Look::Progress } else { look }
     }
 
     async fn last_lines(&self) -> BTreeMap<PodId, String> {
