@@ -90,6 +90,11 @@ async fn hung_jobs_restart_and_quiet_ones_stay() {
 }
 
 #[tokio::test]
+async fn a_gang_passes_the_game_day_of_bad_machines() {
+    passes("bad_machines").await;
+}
+
+#[tokio::test]
 async fn gangs_continue_with_fewer_nodes() {
     passes("gang_sizes").await;
 }
@@ -97,6 +102,11 @@ async fn gangs_continue_with_fewer_nodes() {
 #[tokio::test]
 async fn a_simulated_driver_decides_gpus_and_quarantine() {
     passes("driver").await;
+}
+
+#[tokio::test]
+async fn a_removed_member_keeps_no_cache_and_can_join_again() {
+    passes("removal").await;
 }
 
 #[cfg(debug_assertions)]

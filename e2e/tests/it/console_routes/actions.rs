@@ -133,7 +133,11 @@ async fn actions_on_the_fleet_do_what_they_say() {
     .await;
     assert_eq!(titles(&ada, &member).await, "Cordon, End the drain by ada");
     take(&site, &ada, &member, "End the drain by ada").await;
-    assert_eq!(titles(&ada, &format!("kind=Node&name={first}-0")).await, "");
+    let node = format!("kind=Node&name={first}-0");
+    for title in ["Quarantine", "Release"] {
+        assert_eq!(titles(&ada, &node).await, title);
+        take(&site, &ada, &node, title).await;
+    }
 
     for queue in ["kind=ClusterQueue&name=vision", "kind=LocalQueue&namespace=default&name=vision"] {
         assert_eq!(take(&site, &ada, queue, "Stop").await["affectedCount"], 0);

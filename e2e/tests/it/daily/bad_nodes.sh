@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2016
+# shellcheck shell=bash disable=SC2016,SC2034
 # One of four Nodes breaks every program. Jobs get past it by themselves, and a check then closes it.
 
 join rack 'nodes: [{count: 4, cpu: "8", memory: 8Gi, gpu: {model: NVIDIA-L4, count: 4}}]'

@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2016
+# shellcheck shell=bash disable=SC2016,SC2034
 # A machine with four GPUs, as the simulated NVML of the agent's tests shows them.
 
 mkdir driver

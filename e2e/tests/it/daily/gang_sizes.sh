@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2016
+# shellcheck shell=bash disable=SC2016,SC2034
 # Gangs start with the Nodes that are there, and continue without a lost one.
 
 join rack 'nodes: [{count: 3, cpu: "8", memory: 8Gi, gpu: {model: NVIDIA-L4, count: 1}}]'

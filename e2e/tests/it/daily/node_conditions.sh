@@ -1,5 +1,5 @@
-# shellcheck shell=bash disable=SC2016
-# A health monitor reports a cluster's only Node. The job survives, and a check opens the Node again.
+# shellcheck shell=bash disable=SC2016,SC2034
+# A health monitor reports a cluster's only open Node. The job survives, and a check opens the Node again.
 
 inside() {
     KUBECONFIG=$CLUSTER_KUBECONFIG nsenter --target "$KUBELET" --net "$@"
@@ -24,7 +24,7 @@ FLAGS[1]=1
 muster run --name victim --retries 0 --cuda 12.2 --detach -- \
     sh -c 'until test -s /tmp/code; do sleep 0.2; done; echo CUDA error; exit $(cat /tmp/code)'
 eventually within victim 'echo 1 >/tmp/code'
-eventually prints 'CUDA error' muster logs victim
+eventually prints 'CUDA error' muster logs job/victim
 monitor False NvidiaXID79Error
 eventually prints 'Quarantined.*AcceleratedHardwareReady=False' muster node health
 eventually prints 'Hardware faults: +1' muster why victim

@@ -53,7 +53,7 @@ async fn the_console_shows_cordons_and_drains_a_node() {
     assert_eq!(column(&drain["affected"], "name"), ["shown"]);
     admin.send(&drain["request"]).await;
     admin.send(&drain["evictions"][0]).await;
-    admin.wait_for(&view, |offers| column(&offers["actions"], "name") == ["uncordon"]).await;
+    admin.wait_for(&view, |offers| column(&offers["actions"], "name") == ["uncordon", "quarantine"]).await;
     world.finish("shown").await;
     let pods = world.pods("shown").await;
     assert!(pods.len() == 1 && pods[0].0 != here.name, "one Pod, elsewhere: {pods:?}");

@@ -26,6 +26,8 @@ pub(crate) struct Faults {
     excused: Vec<Clock>,
     /// The Nodes of failed pods, with the time since which their places are free.
     shunned: BTreeMap<u32, Clock>,
+    /// Whether the last failure restarts all pods. Otherwise the next pod is another index, or has a back-off.
+    restarts_all: bool,
     /// The hang that ends the attempt.
     pub(crate) hang: Option<AttemptFaults>,
 }
@@ -42,7 +44,7 @@ impl Faults {
 
     /// Whether the hub may not have answered the offer yet.
     pub(crate) fn awaits_answer(&self, node: u32, now: Clock) -> bool {
-        self.shunned.get(&node).is_some_and(|since| now.since(*since) < ANSWER_MS)
+        self.restarts_all && self.shunned.get(&node).is_some_and(|since| now.since(*since) < ANSWER_MS)
     }
 
     /// Pods that ran together fail from one fault.
@@ -80,7 +82,8 @@ impl Attempt {
         }
         let Some(kind) = kind_of(end) else { return };
         self.faults.of_pods.push(kind, Some(pod.node));
-        if self.is_needed_by_all(pod.index) {
+        self.faults.restarts_all = self.is_needed_by_all(pod.index);
+        if self.faults.restarts_all {
             self.faults.shunned.clear();
         }
         if !mutant!(retries_stay_on_their_node) {

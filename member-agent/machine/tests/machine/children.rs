@@ -97,6 +97,7 @@ fn a_failed_child_starts_all_anew_until_the_limit_is_reached() {
     rig.seen(pod(5, 0), completed());
     rig.seen(pod(5, 1), failed());
     rig.seen(pod(5, 2), stopped());
+    rig.pass(2_000);
     rig.seen(pod(5, 4), failed());
     rig.seen(pod(5, 3), stopped());
     rig.seen(pod(5, 5), stopped());
@@ -113,15 +114,16 @@ fn a_failed_child_starts_all_anew_until_the_limit_is_reached() {
             0 persist dead 5/1 Error
             0 warn Restarting
             0 stop 5/2 3000 Stopped
-            0 persist dead 5/2 Stopped, pod 5/3, pod 5/4, pod 5/5
+            0 persist dead 5/2 Stopped, pod 5/3
             0 start 5/3 index 0 node 1 gpus []
-            0 start 5/4 index 1 node 0 gpus [0]
-            0 start 5/5 index 2 node 0 gpus [1]
-            0 persist dead 5/4 Error, ending 5 ReachedMaxRestarts
-            0 stop 5/3 3000 Stopped
-            0 stop 5/5 3000 Stopped
-            0 persist dead 5/3 Stopped
-            0 persist dead 5/5 Stopped, ended 5
+            2000 persist pod 5/4, pod 5/5
+            2000 start 5/4 index 1 node 0 gpus [0]
+            2000 start 5/5 index 2 node 0 gpus [1]
+            2000 persist dead 5/4 Error, ending 5 ReachedMaxRestarts
+            2000 stop 5/3 3000 Stopped
+            2000 stop 5/5 3000 Stopped
+            2000 persist dead 5/3 Stopped
+            2000 persist dead 5/5 Stopped, ended 5
         "#]],
     );
 }
@@ -194,10 +196,12 @@ fn rules_tell_failures_apart_and_some_restarts_are_free() {
     rig.seen(pod(5, 1), end(EndReason::Error, Some(3)));
     rig.seen(pod(5, 0), stopped());
     rig.seen(pod(5, 2), stopped());
+    rig.pass(2_000);
+    rig.ack(1, &[5]);
     // Pods 3, 4 and 5 run now. An ignored failure costs only a back-off; the next failure is the first that counts.
     rig.seen(pod(5, 4), end(EndReason::Error, Some(4)));
     rig.pass(8_000);
-    rig.ack(1, &[5]);
+    rig.ack(5, &[5]);
     rig.pass(2_000);
     rig.seen(pod(5, 6), failed());
     check(
@@ -214,18 +218,19 @@ fn rules_tell_failures_apart_and_some_restarts_are_free() {
             0 stop 5/2 3000 Stopped
             0 report 1: [5 running 0/0/0/1  ending 2 restarts 0 of 1 ready  of]
             0 persist dead 5/0 Stopped
-            0 persist dead 5/2 Stopped, pod 5/3, pod 5/4, pod 5/5
+            0 persist dead 5/2 Stopped, pod 5/3
             0 start 5/3 index 0 node 1 gpus []
-            0 start 5/4 index 1 node 0 gpus [0]
-            0 start 5/5 index 2 node 0 gpus [1]
-            0 persist dead 5/4 Error
+            2000 persist pod 5/4, pod 5/5
+            2000 start 5/4 index 1 node 0 gpus [0]
+            2000 start 5/5 index 2 node 0 gpus [1]
+            2000 persist dead 5/4 Error
             5000 report 2: [5 running 2/0/0/1  restarts 0 of 1 ready  of 0,2]
-            10000 persist pod 5/6
-            10000 start 5/6 index 1 node 0 gpus [0]
-            10000 report 3: [5 running 3/0/0/1  restarts 0 of 1 ready  of 0-2]
-            10000 persist dead 5/6 Error, ending 5 FailJobSetFailurePolicyAction
-            10000 stop 5/3 3000 Stopped
-            10000 stop 5/5 3000 Stopped
+            10000 report 3: [5 running 2/0/0/1  restarts 0 of 1 ready  of 0,2]
+            12000 persist pod 5/6
+            12000 start 5/6 index 1 node 0 gpus [0]
+            12000 persist dead 5/6 Error, ending 5 FailJobSetFailurePolicyAction
+            12000 stop 5/3 3000 Stopped
+            12000 stop 5/5 3000 Stopped
         "#]],
     );
 }

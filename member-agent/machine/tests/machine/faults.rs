@@ -21,7 +21,7 @@ fn crashed(job: DesiredAttempt) -> Rig {
     rig.running(5, 0);
     rig.delta(vec![job], &[]);
     rig.seen(pod(5, 0), failed());
-    pass(&mut rig, 1..2);
+    pass(&mut rig, 1..4);
     rig
 }
 
@@ -52,7 +52,7 @@ fn a_retry_asks_for_another_node_and_does_not_wait_for_one() {
         let mut rig = crashed(job.clone());
         assert_eq!(report(&rig).closed, job.claims);
         rig.delta(vec![DesiredAttempt { claims: vec![PodClaim { pod_set: 0, node, pods: 1 }], ..job }], &[]);
-        pass(&mut rig, 2..7);
+        pass(&mut rig, 4..7);
         assert!(rig.log.contains(&format!("10000 start 5/1 node {node}")), "{}", rig.log);
         assert_eq!(report(&rig).closed, []);
     }
@@ -61,7 +61,7 @@ fn a_retry_asks_for_another_node_and_does_not_wait_for_one() {
 #[test]
 fn a_retry_never_starts_on_a_quarantined_node() {
     let mut rig = crashed(DesiredAttempt { quarantined: vec![0], ..desired(5, 1, Some(1)) });
-    pass(&mut rig, 2..14);
+    pass(&mut rig, 4..14);
     assert!(!rig.log.contains("start 5/1") && rig.log.contains("ending 5 Stopped"), "{}", rig.log);
 }
 
@@ -84,7 +84,7 @@ fn three_hardware_faults_cost_no_retry() {
         Arc::make_mut(&mut capacity.hardware).signals.push(signal);
         rig.step(Input::CapacityChanged(capacity));
         rig.seen(pod(5, 0), failed());
-        pass(&mut rig, 1..2);
+        pass(&mut rig, 1..4);
         assert_eq!(has_failed(&rig), !is_free, "{}", rig.log);
     }
 }

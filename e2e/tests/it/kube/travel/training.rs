@@ -76,6 +76,7 @@ async fn pass(sessions: &[(&str, &str)]) {
     let environment = python.with_file_name("training-environment");
     let image = import_environment(&clusters[0], &environment).expect("an image");
     let world = World::start(clusters[0].clone(), kubectl.clone(), json!({}));
+    world.close_spare().await;
     let _agents = tokio::join!(world.join_lab(), world.join_cluster());
     let mut failed = Vec::new();
     for (session, region) in sessions {
@@ -105,6 +106,7 @@ async fn survives(job: &str, page: &str, weights: &str) {
     let environment = python.with_file_name("training-environment");
     let image = import_environment(&clusters[0], &environment).expect("an image");
     let world = World::start(clusters[0].clone(), kubectl, json!({}));
+    world.close_spare().await;
     let _agents = tokio::join!(world.join_lab(), world.join_cluster());
     world.write("queue.yaml", QUEUE.as_bytes());
     succeeded(world.muster("apply -f queue.yaml")).await;

@@ -58,6 +58,7 @@ async fn pass(sessions: &[&str], regions: &[&str]) {
     let env = site(&world, &address);
     let class = format!("{}-{}", sessions[0].replace('_', "-"), std::process::id());
     add_volumes(&world, &class).await;
+    world.close_spare().await;
     let _agents = tokio::join!(
         world.join_lab_with(json!({"env": env, "teamCache": {"size": "20Mi"}})),
         world.join_cluster_with(json!({"env": env, "teamCache": {"size": "20Mi", "storageClass": class}})),

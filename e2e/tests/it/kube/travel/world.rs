@@ -187,6 +187,14 @@ impl World {
         spawn(&self.laptop, self.command(&self.kubectl, &self.federation.dir.join("kubeconfig"), line))
     }
 
+    /// Closes the cluster's second Node, if it has one. Retries would go there, where imported images are missing.
+    pub async fn close_spare(&self) {
+        succeeded(
+            self.on_cluster(&format!("cordon --selector kubernetes.io/hostname={}", self.cluster.spare())),
+        )
+        .await;
+    }
+
     /// Starts kubectl as the cluster's administrator, within its network.
     pub fn on_cluster(&self, line: &str) -> Child {
         spawn(&self.cluster.network(), self.command(&self.kubectl, &self.cluster.file("kubeconfig"), line))

@@ -90,7 +90,17 @@ fn hang_timeout_and_sizes_of_a_job() {
     };
     let spec = JobSpec { rules, ..JobSpec::default() };
     assert_eq!(level::agent_level_of(&spec), level::HANGS);
-    check_spec(Spec::Job(Arc::new(spec)), level::GANG_SIZES, &expect![[""]]);
+    check_spec(
+        Spec::Job(Arc::new(spec)),
+        level::GANG_SIZES,
+        &expect![[r#"
+        08011088d2b9c49f34202d8a01760a1d0a0c6a6f62732e6578616d706c651206
+        7465616d2d611a05747261696e1225920122120408011001180630b0ea014202
+        0a005200f2060de01c80dddb01ea1c0408041008180322003a036164614210fe
+        ed00000000000000000000000000028201120a100a1b2c3d0000400080000000
+        00000005
+    "#]],
+    );
 }
 
 #[test]
