@@ -11,6 +11,7 @@ use muster_e2e::tools::{self, Tool};
 use serde_json::{Value, json};
 
 const PYTHON_CHECK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/kube/python/check.py");
+const ARGO_RULES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/argocd/health.yaml");
 const GENERATOR_CHECK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/kube/generator/check.py");
 
 #[test]
@@ -31,6 +32,7 @@ fn client_go_flux_and_the_python_clients_work() {
     check(&go, &["openapi", "default"]);
     check(&python, &[PYTHON_CHECK]);
     check(&generator, &[GENERATOR_CHECK]);
+    check(&go, &["health", ARGO_RULES]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,6 +1,7 @@
 // Command clients checks a Kubernetes API with the libraries that controllers and GitOps tools are built on.
 //
-// Usage: clients informer|flux|openapi|encodings NAMESPACE, with KUBECONFIG set. It prints "ok", or fails with the reason.
+// Usage: clients informer|flux|openapi|encodings NAMESPACE, or clients health FILE, with KUBECONFIG set. It prints "ok",
+// or fails with the reason.
 package main
 
 import (
@@ -19,10 +20,10 @@ const patience = 2 * time.Minute
 
 func main() {
 	checks := map[string]func(context.Context, *rest.Config, string){
-		"informer": informer, "flux": flux, "openapi": openapi, "encodings": encodings,
+		"informer": informer, "flux": flux, "openapi": openapi, "encodings": encodings, "health": health,
 	}
 	if len(os.Args) != 3 || checks[os.Args[1]] == nil {
-		log.Fatal("usage: clients informer|flux|openapi|encodings NAMESPACE")
+		log.Fatal("usage: clients informer|flux|openapi|encodings NAMESPACE, or clients health FILE")
 	}
 	config := must(clientcmd.BuildConfigFromFlags("", os.Getenv("KUBECONFIG")))
 	config.QPS = -1

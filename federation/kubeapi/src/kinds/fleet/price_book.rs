@@ -249,9 +249,11 @@ fn show(object: &Object, _: &Live<'_>, out: &mut String) {
         None => ("True", "AllTaken", &*message, since),
     };
     let mut status = Fields::open(show_field(out, "status"));
-    status.list("conditions", &[()], |out, ()| {
+    status.literal("observedGeneration", &object.meta.generation);
+    // Flux reads only the second.
+    status.list("conditions", ["PricesGood", "Ready"], |out, kind| {
         let mut condition = Fields::open(out);
-        condition.text("type", "PricesGood");
+        condition.text("type", kind);
         condition.text("status", holds);
         condition.text("reason", reason);
         condition.text("message", message);

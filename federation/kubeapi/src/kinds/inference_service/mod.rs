@@ -7,7 +7,9 @@ mod validate;
 
 use muster_model::{Spec, kinds};
 pub use predictor::{SECRET_ANNOTATION, SERVICE_LABEL, Storage, pod_template, storage};
+use serde_json::{Value, json};
 
+use crate::kinds::fields::at::set_default;
 use crate::kinds::stored::kind::{Reading, StoredKind};
 use crate::kinds::stored::opaque::NAMESPACED;
 use crate::quirks::{ChildJob, Quirks};
@@ -25,6 +27,7 @@ pub static KIND: StoredKind = StoredKind {
         schema: "io.kserve.serving.v1beta1.InferenceService",
         origin: Origin::Custom,
         name_rule: NameRule::Label,
+        default,
         validate: validate::validate,
         quirks: Quirks {
             stores_status: true,
@@ -40,3 +43,9 @@ pub static KIND: StoredKind = StoredKind {
     show: |_, _, _| {},
     cells: show::cells,
 };
+
+/// Flux takes an object without a status for ready.
+fn default(object: &mut Value) {
+    let Some(top) = object.as_object_mut() else { return };
+    set_default(top, "status", json!({"observedGeneration": 0}));
+}

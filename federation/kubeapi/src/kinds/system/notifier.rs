@@ -13,7 +13,7 @@ use crate::kinds::fields::json::Fields;
 use crate::kinds::stored::column::{AGE, NAME, integer, or_none, text};
 use crate::kinds::stored::kind::{Live, Reading, StoredKind};
 use crate::kinds::stored::opaque::MUSTER;
-use crate::kinds::stored::render::show_field;
+use crate::kinds::stored::render::{Condition, condition, show_field};
 use crate::kinds::stored::rows::Rows;
 use crate::resource::{Column, Resource};
 use crate::validate::names;
@@ -110,6 +110,15 @@ fn show(object: &Object, _: &Live<'_>, out: &mut String) {
         status.time("lastDeliveryTime", at);
     }
     status.filled("failure", &notifier.failure);
+    status.literal("observedGeneration", &object.meta.generation);
+    let (holds, reason) =
+        if notifier.failure.is_empty() { ("True", "NoFailure") } else { ("False", "DeliveryFails") };
+    let since = notifier.last_delivery.unwrap_or(object.meta.created);
+    status.list(
+        "conditions",
+        &[Condition { kind: "Ready", status: holds, since, reason, message: &notifier.failure }],
+        condition,
+    );
     status.close();
 }
 

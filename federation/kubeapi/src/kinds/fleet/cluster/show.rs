@@ -29,6 +29,7 @@ pub(super) fn show(object: &Object, live: &Live<'_>, out: &mut String) {
         troubled(status),
     ];
     fields.list("conditions", told.iter().flatten(), |out, one| condition(out, one));
+    fields.literal("observedGeneration", &object.meta.generation);
     fields.list("capacity", status.nodes.gpus(), |out, (model, total, free)| {
         capacity(out, &status.nodes, &model, total, free)
     });

@@ -171,7 +171,8 @@ fn status_tells_contact_and_capacity() {
               "type": "Joined"
             }
           ],
-          "gpuSource": "nvml"
+          "gpuSource": "nvml",
+          "observedGeneration": 1
         }"#]]
     .assert_eq(&status(&KIND, &connected()));
     expect![[r#"
@@ -192,7 +193,8 @@ fn status_tells_contact_and_capacity() {
               "status": "False",
               "type": "Joined"
             }
-          ]
+          ],
+          "observedGeneration": 1
         }"#]]
     .assert_eq(&status(&KIND, &object(&KIND, CLUSTER)));
 }
