@@ -32,7 +32,8 @@ impl Retries {
     /// Counts stopped pods, and returns the reason if the job or an index then fails for good.
     pub fn stop(&mut self, key: &Key, job: &Job, cause: StopCause, pods: u32) -> Option<String> {
         if key.is(kinds::POD) {
-            return Some("a Pod does not start again; use a Job".to_owned());
+            let has_successor = job.spec.rules.serving.is_some();
+            return (!has_successor).then(|| "a Pod does not start again; use a Job".to_owned());
         }
         let exits = [ContainerExit { container: None, code: KILLED }];
         let rules = &job.spec.rules;

@@ -5,7 +5,7 @@ use std::ops::{Deref, DerefMut};
 
 /// A field that was added to a released type. Its default value is neither hashed nor stored, so that the digests and
 /// bytes of older versions stay valid.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Added<T>(pub T);
 
 impl<T: Default + PartialEq> Added<T> {

@@ -11,6 +11,19 @@ pub struct Serving {
     pub deployment: Arc<str>,
     /// Replaces the `spot` of the job's Placement.
     pub spot: Option<SpotUse>,
+    /// The template's rules that keep it away from the other replicas.
+    pub apart: crate::Added<Vec<ApartRule>>,
+}
+
+/// A required anti-affinity or spread constraint among the replicas of one Deployment.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ApartRule {
+    /// The label of Nodes whose values are the domains.
+    pub topology_key: Arc<str>,
+    /// The largest difference between two domains. `None` allows one replica in each.
+    pub max_skew: Option<u32>,
+    /// The replica's values of `matchLabelKeys`. If there are any, only replicas with the same rule count.
+    pub group: Arc<str>,
 }
 
 impl Serving {

@@ -153,6 +153,7 @@ durable_structs! {
         fate: fate,
         reason: reason,
         is_preempted: is_preempted,
+        deployment: deployment,
     }
     Replacement => Replacement { member: member, granted: granted_ms }
     Work => Work { gpu_ms: gpu_ms, cost: cost_micro_usd }

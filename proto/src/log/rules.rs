@@ -1,8 +1,8 @@
 //! The rules of a job and its failures by index. The agent stream carries them in the same form.
 
 use muster_model::{
-    CheckpointLayout, ConditionPattern, ExitCodes, FailureAction, FailurePattern, FailureRule, GangSizes,
-    IndexFailures, JobRules, Serving, SuccessRule, WrittenStatus,
+    ApartRule, CheckpointLayout, ConditionPattern, ExitCodes, FailureAction, FailurePattern, FailureRule,
+    GangSizes, IndexFailures, JobRules, Serving, SuccessRule, WrittenStatus,
 };
 
 use super::FieldError;
@@ -18,7 +18,8 @@ durable_structs! {
     ExitCodes => ExitCodes { container: container, negated: negated, values: values }
     WrittenStatus => WrittenStatus { text: text, is_finished: is_finished, failure: failure }
     ConditionPattern => ConditionPattern { kind: kind, status: status }
-    Serving => Serving { deployment: deployment, spot: spot }
+    Serving => Serving { deployment: deployment, spot: spot, apart: apart added }
+    ApartRule => ApartRule { topology_key: topology_key, max_skew: max_skew, group: group }
     GangSizes => GangSizes { min: min, max: max }
     SuccessRule => SuccessRule { indexes: indexes, count: count }
 }

@@ -5,6 +5,7 @@
 
 mod course;
 mod preemptions;
+mod successors;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -76,6 +77,7 @@ impl Step<'_> {
                 expose(&mut run, step, &exposure, self.time);
                 latecomers.insert(exposure.holder.job_key(), step);
             }
+            successors::follow(self.state, change, &mut run.observed.impacts);
             change.apply_to(&mut run.observed.impacts);
         }
         self.store_impacts(&name, run, &latecomers);

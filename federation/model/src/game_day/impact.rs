@@ -68,6 +68,8 @@ pub struct Impact {
     pub reason: Arc<str>,
     /// Whether the attempt was preempted for a job that these steps had hit.
     pub is_preempted: Added<bool>,
+    /// The name of its Deployment, if the job is a replica. Another replica then continues the work.
+    pub deployment: Added<Arc<str>>,
 }
 
 /// The attempt that continues the work of one that was hit.

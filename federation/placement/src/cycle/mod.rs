@@ -94,8 +94,8 @@ struct Cycle<'a> {
     placed: BTreeSet<Key>,
     /// The jobs that stay queued until their data has arrived. `None` in explanations, which show where they would start.
     held_for_data: Option<BTreeSet<Key>>,
-    /// The members that this cycle has given spot replicas, by Deployment.
-    spot_replicas: BTreeMap<Key, Vec<MemberName>>,
+    /// The replicas that this cycle has placed, by Deployment.
+    replicas: BTreeMap<Key, Vec<siblings::Sibling>>,
     /// The ResourceQuotas, with this cycle's assignments.
     quotas: ResourceQuotas,
     /// Counters of the work so far.
@@ -150,7 +150,7 @@ impl<'a> Cycle<'a> {
             rooms: None,
             placed: BTreeSet::new(),
             held_for_data: None,
-            spot_replicas: BTreeMap::new(),
+            replicas: BTreeMap::new(),
             quotas: view.quotas().resource_quotas().clone(),
             nodes_seen: 0,
             looked_at: 0,
@@ -222,8 +222,8 @@ impl<'a> Cycle<'a> {
         }
         let class = self.view.queue().class(head.class)?;
         let priced = self.price(&class.namespace, &class.spec, scope).ok().map(Arc::new);
-        // Each spot replica changes the ranks for the next one.
-        if priced.as_ref().is_none_or(|priced| priced.demand.spread_within().is_none()) {
+        // Each replica changes the places for the next one.
+        if class.spec.rules.serving.is_none() {
             self.priced.insert(slot, priced.clone());
         }
         priced
@@ -338,7 +338,7 @@ impl<'a> Cycle<'a> {
             if let Err(Rejected::WaitsForSpot(until)) = offers {
                 self.wake_at(until);
             }
-            for offer in offers.unwrap_or_default() {
+            for offer in offers.and_then(|offers| siblings.keep_apart(member, offers)).unwrap_or_default() {
                 places.push(Candidate {
                     rank: rank_of(&demand, member, &offer, siblings.at(name, member)),
                     member: name.clone(),
@@ -389,9 +389,7 @@ impl<'a> Cycle<'a> {
         let place = &priced.places[index];
         self.take(&place.member, &claims, &place.offer.gpus.requests);
         self.count_arrival(&place.member);
-        if let Some(deployment) = priced.demand.spread_within() {
-            self.spot_replicas.entry(deployment).or_default().push(place.member.clone());
-        }
+        self.count_replica(&priced.demand, &place.member, &claims);
         let mut assignment = priced.assignment(index, claims);
         let ranking = self
             .view

@@ -27,8 +27,8 @@ pub struct Gang<'a> {
     pub only: Option<&'a BTreeSet<u32>>,
     /// The part of these Nodes that each pod set may use; empty if all sets may use all of them.
     pub by_set: &'a [Arc<BTreeSet<u32>>],
-    /// The Nodes on which the job has failed. It takes them last.
-    pub failed_on: Option<&'a BTreeSet<u32>>,
+    /// The Nodes that the job takes last.
+    pub avoided: Option<&'a BTreeSet<u32>>,
 }
 
 /// The placement of all pods of a gang.
@@ -56,7 +56,7 @@ pub fn fit(
 ) -> Option<Vec<PodClaim>> {
     let mut packer = Packer::new(nodes, &Typical::default());
     packer
-        .fit(Gang { spec, model, requests, only: None, by_set: &[], failed_on: None }, &BTreeSet::new())
+        .fit(Gang { spec, model, requests, only: None, by_set: &[], avoided: None }, &BTreeSet::new())
         .map(|fit| fit.claims)
 }
 
@@ -96,9 +96,9 @@ impl Packer {
         Some(Fit { last_fault, ..fit })
     }
 
-    /// Returns the time that ranks a Node for a gang. The gang's own failure there is newer than any fault.
+    /// Returns the time that ranks a Node for a gang. One that the gang avoids comes after any fault.
     pub fn fault_for(&self, gang: Gang<'_>, node: u32) -> TimeMs {
-        if gang.failed_on.is_some_and(|nodes| nodes.contains(&node)) {
+        if gang.avoided.is_some_and(|nodes| nodes.contains(&node)) {
             TimeMs(u64::MAX)
         } else {
             self.last_fault(node)
@@ -119,8 +119,8 @@ impl Packer {
         // The order of Nodes can decide whether several sets fit, and a fault must not keep a job waiting.
         self.pack_sets(gang, blocked, taken).or_else(|| {
             let faults = std::mem::take(&mut self.faults);
-            let was_ranked = !faults.is_empty() || gang.failed_on.is_some();
-            let fit = was_ranked.then(|| self.pack_sets(Gang { failed_on: None, ..gang }, blocked, taken));
+            let was_ranked = !faults.is_empty() || gang.avoided.is_some();
+            let fit = was_ranked.then(|| self.pack_sets(Gang { avoided: None, ..gang }, blocked, taken));
             self.faults = faults;
             fit?
         })
@@ -187,7 +187,7 @@ impl Packer {
         let count = gang.spec.pod_sets[set].count;
         let (ask, only) = gang.of_set(set)?;
         let claim = |node, pods| PodClaim { pod_set: set as u16, node, pods };
-        if count == 1 && gang.failed_on.is_none() {
+        if count == 1 && gang.avoided.is_none() {
             let node = self.best_among(&ask, only, blocked)?;
             return Some(vec![(claim(node, 1), self.cost(node, Share { request, pods: 1 })?)]);
         }

@@ -44,6 +44,7 @@ pub(super) fn open(step: u32, since: TimeMs, exposure: &Exposure<'_>) -> Impact 
         fate: Fate::Exposed,
         reason: "".into(),
         is_preempted: Added(false),
+        deployment: Added::default(),
     }
 }
 
@@ -170,7 +171,8 @@ impl Change<'_> {
 
     /// Returns the fate that the state of the whole job gives to an impact, with its reason.
     fn fate_of_job(&self, impact: &Impact) -> Option<(Fate, String)> {
-        if self.holder.is_share() {
+        let awaits_successor = impact.deployment.is_set() && impact.fate == Fate::Stopped;
+        if self.holder.is_share() || awaits_successor {
             return None;
         }
         let Some(job) = self.new.filter(|_| self.holder.meta.deletion.is_none()) else {
@@ -197,7 +199,7 @@ impl Change<'_> {
         })
     }
 
-    fn close(&self, impact: &mut Impact, fate: Fate, reason: &str) {
+    pub(super) fn close(&self, impact: &mut Impact, fate: Fate, reason: &str) {
         impact.fate = fate;
         impact.reason = reason.chars().take(Impact::REASON_MAX).collect::<String>().into();
         if fate == Fate::Recovered {

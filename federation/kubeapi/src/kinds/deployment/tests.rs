@@ -61,6 +61,10 @@ fn a_replica_has_the_queue_and_placement_of_its_deployment() {
     let Spec::Job(job) = admit(&bare_pod::KIND, pod, None).unwrap().spec else { panic!("a Pod is a job") };
     assert_eq!(job.constraints.queue_label(), Some("serving"));
     assert_eq!(job.placement, PlacementChoice::Named("europe".into()));
-    let serving = Serving { deployment: "n".repeat(63).into(), spot: Some(SpotUse::Never) };
+    let serving = Serving {
+        deployment: "n".repeat(63).into(),
+        spot: Some(SpotUse::Never),
+        apart: muster_model::Added::default(),
+    };
     assert_eq!(job.rules.serving.as_deref(), Some(&serving));
 }

@@ -65,6 +65,7 @@ fn impact() -> Impact {
         fate: Fate::Recovered,
         reason: "r".into(),
         is_preempted: Added(false),
+        deployment: muster_model::Added::default(),
     }
 }
 

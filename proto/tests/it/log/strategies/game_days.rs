@@ -102,6 +102,7 @@ pub fn observation() -> Of<JobObservations> {
         pods: texts(),
         may_duplicate: any::<bool>(),
         is_preempted: any::<bool>().prop_map(Added),
+        deployment: text().prop_map(Added),
         healthy_pods: any::<u32>(),
         current: option::of(epoch()),
         detected: option::of(time()),

@@ -117,7 +117,12 @@ fn rules() -> Of<JobRules> {
 }
 
 fn serving() -> Of<Serving> {
-    each!(Serving { deployment: text(), spot: option::of(one_of![SpotUse::Never, SpotUse::Require]) })
+    let rule = each!(ApartRule { topology_key: text(), max_skew: option::of(any::<u32>()), group: text() });
+    each!(Serving {
+        deployment: text(),
+        apart: vec(rule, 0..2).prop_map(Added),
+        spot: option::of(one_of![SpotUse::Never, SpotUse::Require])
+    })
 }
 
 fn written_status() -> Of<WrittenStatus> {

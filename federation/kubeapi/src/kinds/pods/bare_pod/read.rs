@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use muster_model::{
-    ConditionPattern, Constraints, DISRUPTION, ExitCodes, FailureAction, FailurePattern, FailureRule,
-    JobRules, JobSpec, PodSet, Serving, Spec, SpotUse,
+    Added, ApartRule, ConditionPattern, Constraints, DISRUPTION, ExitCodes, FailureAction, FailurePattern,
+    FailureRule, JobRules, JobSpec, PodSet, Serving, Spec, SpotUse,
 };
 use serde_json::Value;
 
 use crate::field::FieldError;
+use crate::kinds::admission_policy::selector;
 use crate::kinds::fields::at::At;
 use crate::kinds::kueue::labels;
 use crate::kinds::stored::kind::Reading;
@@ -76,7 +77,36 @@ fn serving(pod: &At<'_>) -> Option<Serving> {
     pod.down(&["metadata", "ownerReferences"]).items().find(|owner| owner.value["kind"] == "ReplicaSet")?;
     let capacity = pod.metadata("labels", CAPACITY_LABEL).text();
     let spot = CAPACITIES.into_iter().find(|(word, _)| *word == capacity).map(|(_, spot)| spot);
-    Some(Serving { deployment: deployment.into(), spot })
+    Some(Serving { deployment: deployment.into(), spot, apart: Added(apart_rules(pod)) })
+}
+
+/// Reads the required rules that select the pod itself, and so its siblings. The cluster's scheduler judges all others.
+fn apart_rules(pod: &At<'_>) -> Vec<ApartRule> {
+    let labels = pod.down(&["metadata", "labels"]);
+    let labels = labels.entries().map(|(key, value)| (key.into(), value.text().into())).collect();
+    let terms =
+        pod.down(&["spec", "affinity", "podAntiAffinity", "requiredDuringSchedulingIgnoredDuringExecution"]);
+    let constraints = pod.down(&["spec", "topologySpreadConstraints"]);
+    let mut rules = Vec::new();
+    for rule in terms.items().chain(constraints.items()) {
+        let given = rule.field("labelSelector");
+        let selects_itself = given.is_set()
+            && selector(given.value).check(&labels).is_ok()
+            && !rule.field("mismatchLabelKeys").is_set();
+        if selects_itself && rule.field("whenUnsatisfiable").text() != "ScheduleAnyway" {
+            let group: Vec<&str> = rule
+                .field("matchLabelKeys")
+                .items()
+                .map(|key| pod.metadata("labels", key.text()).text())
+                .collect();
+            rules.push(ApartRule {
+                topology_key: rule.field("topologyKey").text().into(),
+                max_skew: rule.field("maxSkew").count(),
+                group: group.join(",").into(),
+            });
+        }
+    }
+    rules
 }
 
 /// Any end of the pod ends the job.
