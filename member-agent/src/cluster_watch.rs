@@ -2,17 +2,22 @@
 
 use std::time::Duration;
 
-use muster_model::CapacityChange;
+use muster_model::{Capability, CapacityChange};
+use tokio::sync::watch;
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::backend::kubernetes::KubernetesBackend;
 use crate::events::{Events, News};
 
 /// Minimum interval between updates, which coalesces bursts of changes.
 const AT_MOST_EVERY: Duration = Duration::from_millis(100);
+const LOOK_FOR_AUTOSCALER: Duration = Duration::from_secs(60);
 
 /// Follows a cluster. Runs until it is dropped.
 pub(crate) async fn watch_cluster(cluster: KubernetesBackend, mut known: CapacityChange, events: Events) {
     let (mut inventory, mut fencing) = (cluster.inventory(), cluster.fencing().await);
+    let (found, mut has_autoscaler) = watch::channel(false);
+    let _search = AbortOnDropHandle::new(tokio::spawn(look_for_autoscaler(cluster, found)));
     loop {
         let refusal = fencing.borrow_and_update().refusal();
         let mut now = CapacityChange {
@@ -21,6 +26,8 @@ pub(crate) async fn watch_cluster(cluster: KubernetesBackend, mut known: Capacit
             trouble: inventory.trouble(),
             ..known.clone()
         };
+        *now.capabilities =
+            known.capabilities.with(Capability::Autoscaler, *has_autoscaler.borrow_and_update());
         match tokio::task::block_in_place(|| inventory.nodes()) {
             Ok(nodes) => {
                 now.shapes = nodes.shapes;
@@ -39,6 +46,14 @@ pub(crate) async fn watch_cluster(cluster: KubernetesBackend, mut known: Capacit
             () = inventory.changed() => {}
             // If the sender is gone, the last value remains.
             Ok(()) = fencing.changed() => {}
+            Ok(()) = has_autoscaler.changed() => {}
         }
     }
+}
+
+async fn look_for_autoscaler(cluster: KubernetesBackend, found: watch::Sender<bool>) {
+    while !cluster.has_autoscaler().await {
+        tokio::time::sleep(LOOK_FOR_AUTOSCALER).await;
+    }
+    found.send_replace(true);
 }

@@ -70,3 +70,13 @@ pub struct Destruction {
     pub pool: String,
     pub going: Vec<String>,
 }
+
+/// The burst pools that match the NodePools of a member's Karpenter.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct DiscoveredPools {
+    /// Manifests, which lack `spec.priceCap`.
+    pub pools: Vec<serde_json::Map<String, serde_json::Value>>,
+    /// The NodePools without a pool, each with the reason.
+    pub skipped: Vec<String>,
+}

@@ -8,6 +8,7 @@
 //! Every decision is a proposal that apply checks again. The leader's edge runs and completes the Terraform phases
 //! (`Applying`, `Destroying`). Each pool has at most one proposal in flight. Timers restart with each leader.
 
+mod autoscaled;
 mod host;
 mod outlook;
 
@@ -21,7 +22,7 @@ use muster_model::{
 };
 use muster_placement::{PoolDemand, Rejected, View};
 
-use self::outlook::{outlook, price_news};
+use self::outlook::price_news;
 use crate::config::Config;
 use crate::input::Outcome;
 use crate::outbox::{Outbox, Purpose};
@@ -114,10 +115,35 @@ impl BurstTracker {
     }
 
     /// Proposes the next due command of each pool.
-    pub fn run(&mut self, state: &State, planner: &Planner, now: TimeMs, config: &Config, out: &mut Outbox) {
-        let too_early = self.looked_at.is_some_and(|at| now.since(at) < config.burst_look);
-        if self.pools.is_empty() || too_early {
+    pub(crate) fn run(
+        &mut self,
+        state: &State,
+        planner: &Planner,
+        now: TimeMs,
+        config: &Config,
+        out: &mut Outbox,
+    ) {
+        if self.pools.is_empty() {
             return;
+        }
+        let settled = planner.is_settled(now).then_some(&planner.view);
+        for (pool, command) in self.due(state, settled, now, config) {
+            out.propose(Purpose::Burst(pool), Command::Burst(Box::new(command)));
+        }
+    }
+
+    /// Returns the next due command of each pool. `settled` is the planner's view, if it has nothing left to place.
+    pub fn due(
+        &mut self,
+        state: &State,
+        settled: Option<&View>,
+        now: TimeMs,
+        config: &Config,
+    ) -> Vec<(Key, BurstCommand)> {
+        let mut due = Vec::new();
+        let too_early = self.looked_at.is_some_and(|at| now.since(at) < config.burst_look);
+        if too_early {
+            return due;
         }
         self.looked_at = Some(now);
         self.used.retain(|member| state.get(&Key::cluster(member.as_str())).is_some());
@@ -130,11 +156,12 @@ impl BurstTracker {
             if tracker.under_way || tracker.retry_at.is_some_and(|at| now < at) {
                 continue;
             }
-            if let Some(command) = tracker.next_step(&look).or_else(|| tracker.more(&look, planner)) {
+            if let Some(command) = tracker.next_step(&look).or_else(|| tracker.more(&look, settled?)) {
                 tracker.under_way = true;
-                out.propose(Purpose::Burst(key.clone()), Command::Burst(Box::new(command)));
+                due.push((key.clone(), command));
             }
         }
+        due
     }
 
     /// Returns a pool's current price, demand and scale-up decision.
@@ -149,7 +176,7 @@ impl BurstTracker {
         match object.burst_pool() {
             Some(pool) => {
                 let look = Look { key: &object.key, object, pool, state, used: &self.used, now, config };
-                outlook(&look, view)
+                look.outlook(view)
             }
             None => PoolOutlook {
                 hourly: Ok(MicroUsd(0)),
@@ -172,6 +199,14 @@ struct Look<'a> {
 }
 
 impl Look<'_> {
+    fn outlook(&self, view: &View) -> PoolOutlook {
+        if self.pool.spec.is_autoscaled() {
+            autoscaled::outlook(self, view)
+        } else {
+            outlook::outlook(self, view)
+        }
+    }
+
     /// Whether the intent is marked unwanted or its pool is being deleted.
     fn is_unwanted(&self, intent: &Intent) -> bool {
         intent.unwanted || self.object.meta.deletion.is_some()
@@ -201,13 +236,22 @@ impl Look<'_> {
     fn working_nodes(&self, intent: &Intent) -> u32 {
         let Some(status) = self.status(intent).filter(|_| self.is_in_contact(intent)) else { return 0 };
         let gpus_needed = self.pool.spec.shapes.iter().all(|shape| shape.gpu_model.is_some());
-        let works =
-            |shape: &&NodeShape| shape.takes_pods() && (!gpus_needed || shape.allocatable.gpu_milli > 0);
+        let works = |shape: &&NodeShape| {
+            shape.takes_pods()
+                && (!gpus_needed || shape.allocatable.gpu_milli > 0)
+                && self.is_as_ordered(shape)
+        };
         if self.pool.spec.host.0.is_none() {
             return status.nodes.shapes.iter().filter(works).map(|shape| shape.nodes).sum();
         }
         let nodes = status.group_nodes(&intent.member).into_iter();
         nodes.filter_map(|node| status.nodes.shape(node)).filter(works).count() as u32
+    }
+
+    /// A selector may let an autoscaler choose other GPUs than those that were priced.
+    fn is_as_ordered(&self, shape: &NodeShape) -> bool {
+        !self.pool.spec.is_autoscaled()
+            || self.pool.spec.shapes.iter().any(|ordered| ordered.gpu_model == shape.gpu_model)
     }
 
     /// Returns the unmet condition of a joining intent, if any.
@@ -218,6 +262,11 @@ impl Look<'_> {
             }
             return (self.working_nodes(intent) == 0).then(|| "none of its Nodes became ready".to_owned());
         };
+        if self.pool.spec.is_autoscaled() {
+            let lacking = self.pool.batch_of(intent).filter(|one| self.working_nodes(one) == 0).count();
+            let model = self.pool.spec.shapes.first()?.gpu_model.as_ref()?;
+            return (lacking > 0).then(|| format!("{lacking} of the delivered Nodes showed no free {model}"));
+        }
         let wanted: u32 = self.pool.spec.shapes.iter().map(|shape| shape.nodes).sum();
         let lacking = wanted.saturating_sub(self.working_nodes(intent));
         (lacking > 0).then(|| format!("{lacking} of its {wanted} Nodes did not become ready in {host}"))
@@ -334,6 +383,11 @@ impl PoolTracker {
         if look.status(intent).is_none() {
             return drain(Some("its Cluster object was deleted".to_owned()));
         }
+        let has_no_node =
+            look.status(intent).is_some_and(|status| status.group_nodes(&intent.member).is_empty());
+        if look.pool.spec.is_autoscaled() && has_no_node && !look.is_busy(intent) {
+            return drain(None);
+        }
         // Otherwise interrupted machines would count towards `min` forever.
         if self.lasted(intent, Watched::Lost, look.now) >= look.pool.spec.join_timeout {
             return drain(Some("none of its Nodes works any more".to_owned()));
@@ -351,13 +405,13 @@ impl PoolTracker {
     }
 
     /// Returns an update of the price condition, or a request for another member once demand has lasted long enough.
-    fn more(&mut self, look: &Look<'_>, planner: &Planner) -> Option<BurstCommand> {
-        if !planner.is_settled(look.now) {
-            return None;
-        }
-        let outlook = outlook(look, &planner.view);
+    fn more(&mut self, look: &Look<'_>, view: &View) -> Option<BurstCommand> {
+        let outlook = look.outlook(view);
         if let Some(news) = price_news(look.pool, &outlook.hourly, look.now) {
             return Some(BurstCommand::Tell { pool: look.key.clone(), condition: news });
+        }
+        if let Some(intent) = autoscaled::needless_order(look, &outlook.demand) {
+            return Some(look.step(intent, IntentPhase::Destroying, None));
         }
         if outlook.demand.homeless > 0
             && let Some(intent) = in_the_way(look.pool)
@@ -373,8 +427,14 @@ impl PoolTracker {
             return None;
         }
         self.justified_since = None;
-        let (pool, uid) = (look.key.clone(), look.object.meta.uid);
-        Some(BurstCommand::Request { pool, uid, hourly, because })
+        let more = if look.pool.spec.is_autoscaled() { outlook.demand.nodes.saturating_sub(1) } else { 0 };
+        Some(BurstCommand::Request {
+            pool: look.key.clone(),
+            uid: look.object.meta.uid,
+            hourly,
+            because,
+            more,
+        })
     }
 }
 
@@ -390,9 +450,10 @@ fn in_the_way(pool: &BurstPool) -> Option<&Intent> {
     pool.active().find(|intent| intent.phase == IntentPhase::Ready && intent.is_damaged())
 }
 
-/// Whether the leader's edge reported that it can run Terraform.
+/// Whether the leader's edge reported that it can run Terraform, if the pool needs that.
 fn can_run(pool: &BurstPool) -> bool {
-    pool.condition(PoolConditionKind::Terraform).is_some_and(|condition| condition.holds)
+    pool.spec.is_autoscaled()
+        || pool.condition(PoolConditionKind::Terraform).is_some_and(|condition| condition.holds)
 }
 
 fn not_wanted(reason: impl Into<String>, fix: Option<&str>) -> Verdict {

@@ -48,6 +48,7 @@ mod input;
 mod leader;
 mod lease;
 mod listing;
+mod node_orders;
 mod outbox;
 mod planner;
 mod prices;
@@ -58,7 +59,7 @@ mod rounds;
 mod run_tracker;
 mod session;
 
-pub use burst::{PoolOutlook, Verdict as PoolVerdict};
+pub use burst::{BurstTracker, PoolOutlook, Verdict as PoolVerdict};
 pub use clocks::{CLOCK_LIMIT_MS, ClockSample, Clocks};
 pub use config::Config;
 pub use drift_meter::Drift;
@@ -71,5 +72,6 @@ pub use input::{Action, ChaosFacts, Input, Outcome, PodLife, ProposalId, Reading
 pub use leader::Leader;
 pub use lease::LeaseTimes;
 pub use listing::Listing;
+pub use node_orders::{Delivery, NodeOrder, NodeOrders};
 pub use outbox::GameDayProposal;
 pub use run_tracker::{RunAction, RunEnd, RunInput, RunOrder, RunTracker, RunWork, strays};

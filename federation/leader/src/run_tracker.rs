@@ -190,8 +190,10 @@ impl RunTracker {
         self.swept.retain(|key, _| state.get(key).is_some());
         self.failures.retain(|(key, _), _| state.get(key).is_some());
         let pools = state.list(&Kind::new(kinds::BURST_POOL), None, None);
-        let mut pools =
-            pools.filter_map(|object| object.burst_pool().map(|pool| (&object.key, pool))).peekable();
+        let mut pools = pools
+            .filter_map(|object| object.burst_pool().map(|pool| (&object.key, pool)))
+            .filter(|(_, pool)| !pool.spec.is_autoscaled())
+            .peekable();
         if pools.peek().is_none() {
             return;
         }

@@ -382,6 +382,8 @@ pub enum BurstCommand {
         hourly: MicroUsd,
         /// Why, in one sentence.
         because: Arc<str>,
+        /// The further Nodes that an autoscaler is to deliver together with this one.
+        more: u32,
     },
     /// Move an intent to another phase.
     Step(IntentStep),

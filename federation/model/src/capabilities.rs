@@ -29,6 +29,12 @@ pub enum Capability {
     DirectFiles,
     /// It reads the outputs of pods while they run.
     LiveOutputs,
+    /// Its agent can ask an autoscaler for Nodes.
+    NodeOrders,
+    /// Its agent has found an autoscaler.
+    Autoscaler,
+    /// Its agent can delete what Muster made there.
+    CleanUp,
 }
 
 /// A set of capabilities. It keeps the bits of newer agents.

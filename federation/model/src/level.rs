@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// The highest level that this version supports. An entry that needs more stops the replica.
-pub const FEATURE_LEVEL: u32 = 46;
+pub const FEATURE_LEVEL: u32 = 49;
 
 /// Members whose clocks drift get a condition.
 pub const DRIFT_ALARMS: u32 = 1;
@@ -144,6 +144,12 @@ pub const HANGS: u32 = 44;
 pub const GANG_SIZES: u32 = 45;
 /// Jobs name the CUDA that they need.
 pub const CUDA: u32 = 46;
+/// A burst pool gets its Nodes from a member's own autoscaler.
+pub const AUTOSCALERS: u32 = 47;
+/// Replicas have rules that keep them apart.
+pub const REPLICAS_APART: u32 = 48;
+/// A game day follows a replica to its successor.
+pub const REPLICA_SUCCESSORS: u32 = 49;
 
 /// Returns the feature level needed to apply a command. Above 0, the proposer must have seen that level committed.
 pub fn level_of(command: &Command) -> u32 {
@@ -306,6 +312,7 @@ fn level_of_idle(step: &IdleStep) -> u32 {
 
 fn level_of_burst(command: &BurstCommand) -> u32 {
     match command {
+        BurstCommand::Request { more: 1.., .. } => AUTOSCALERS,
         BurstCommand::Request { .. }
         | BurstCommand::Step(_)
         | BurstCommand::Destroy { .. }
@@ -370,6 +377,7 @@ fn level_of_spec(spec: &Spec) -> u32 {
         Spec::IdlePolicy(_) | Spec::Notifier(_) => GPU_USE,
         Spec::Namespace(spec) if !spec.labels.is_empty() => QUEUES,
         Spec::PriceBook(book) if book.has_details() => PRICE_DETAILS,
+        Spec::BurstPool(pool) if pool.is_autoscaled() => AUTOSCALERS,
         Spec::BurstPool(pool) if pool.power_off_after.0.is_some() => POOL_SAFEGUARDS,
         Spec::BurstPool(pool) if pool.host.0.is_some() || &*pool.module != PROCESS_MODULE => BURST_MODULES,
         Spec::GameDay(spec) => level_of_game_day(spec),
@@ -388,6 +396,7 @@ fn level_of_job(spec: &JobSpec) -> u32 {
     highest([
         (!spec.constraints.is_empty(), CONSTRAINTS),
         (spec.rules.sizes.is_some(), GANG_SIZES),
+        (spec.rules.serving.as_ref().is_some_and(|serving| serving.apart.is_set()), REPLICAS_APART),
         (spec.rules.serving.is_some(), DEPLOYMENTS),
         (spec.rules.files.is_some(), FILES),
         (spec.checkpoint_dir().is_some(), CHECKPOINT_DIRS),

@@ -33,6 +33,9 @@ words! {
         SeveralNodes: "severalNodes", NodeControl: "nodeControl", GpuVendors: "gpuVendors", Exec: "exec", Files: "files",
         DirectFiles: "directFiles",
         LiveOutputs: "liveOutputs",
+        NodeOrders: "nodeOrders",
+        Autoscaler: "autoscaler",
+        CleanUp: "cleanUp",
     }
     CostKind {
         Compute: "compute",

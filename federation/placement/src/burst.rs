@@ -6,7 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use muster_model::{
-    BurstPoolSpec, Cluster, ClusterStatus, Job, Key, MicroUsd, Nodes, PriceClass, SpreadOver, TimeMs,
+    BurstPoolSpec, Capability, Cluster, ClusterStatus, Job, Key, MicroUsd, Nodes, PodClaim, PriceClass,
+    SpreadOver, TimeMs,
 };
 use muster_quota::{Choice, Pods, ResourceQuotas, Usage};
 
@@ -41,6 +42,10 @@ pub struct PoolDemand {
     pub wait_cost_per_hour: MicroUsd,
     /// The job that has waited longest.
     pub first: Option<Key>,
+    /// The Nodes of the member that these jobs would use.
+    pub nodes: u32,
+    /// The Nodes that the first job needs to start.
+    pub nodes_of_first: u32,
 }
 
 /// Returns the hourly price of one member of this pool.
@@ -80,6 +85,8 @@ pub fn pool_demand(view: &View, pool: &BurstPoolSpec, coming: usize, now: TimeMs
         room,
         demand: PoolDemand::default(),
         first: None,
+        used: BTreeSet::new(),
+        last_claims: Vec::new(),
         usage: BTreeMap::new(),
     };
     view.queue()
@@ -87,8 +94,8 @@ pub fn pool_demand(view: &View, pool: &BurstPoolSpec, coming: usize, now: TimeMs
         .filter(|class| class.needs_room)
         .take(MAX_CLASSES)
         .for_each(|class| packing.add(class));
-    let Packing { demand, first, .. } = packing;
-    PoolDemand { first: first.map(|position| position.job), ..demand }
+    let Packing { demand, first, used, .. } = packing;
+    PoolDemand { nodes: used.len() as u32, first: first.map(|position| position.job), ..demand }
 }
 
 /// Packs jobs onto hypothetical members, pending ones first.
@@ -99,6 +106,10 @@ struct Packing<'a> {
     room: Vec<Nodes>,
     demand: PoolDemand,
     first: Option<Position>,
+    /// The Nodes that have got a pod.
+    used: BTreeSet<u32>,
+    /// The place of the last job or pod.
+    last_claims: Vec<PodClaim>,
     /// The usage of each quota tree, with the jobs counted so far.
     usage: BTreeMap<usize, Usage>,
     /// The ResourceQuotas, with the jobs counted so far.
@@ -143,6 +154,8 @@ impl Packing<'_> {
                     self.demand.wait_cost_per_hour += demand.wait_cost_per_hour;
                     if self.first.as_ref().is_none_or(|first| position < first) {
                         self.first = Some(position.clone());
+                        self.demand.nodes_of_first =
+                            BTreeSet::from_iter(self.last_claims.iter().map(|claim| claim.node)).len() as u32;
                     }
                 }
                 Some(more) if more > 0 => {}
@@ -190,6 +203,8 @@ impl Packing<'_> {
             let Some(claims) = fit(nodes, &demand.spec, gpus.model.as_ref(), &gpus.requests) else {
                 continue;
             };
+            self.used.extend(claims.iter().map(|claim| claim.node));
+            self.last_claims.clone_from(&claims);
             for claim in claims {
                 let taken = gpus.requests[usize::from(claim.pod_set)].times(u64::from(claim.pods));
                 assert!(nodes.take_pods(claim.node, claim.pods, &taken), "a fit claims only what is free");
@@ -202,7 +217,9 @@ impl Packing<'_> {
     /// Whether an existing member could ever hold such a job.
     fn has_home(&self, demand: &Demand) -> bool {
         let stays = |member: &Member| !member.cluster().status.draining;
-        self.view.members().any(|(_, member)| stays(member) && self.could_hold(demand, member))
+        self.view
+            .members()
+            .any(|(_, member)| stays(member) && could_hold(self.view, demand, member, self.now).is_ok())
     }
 
     /// Whether such a job lacks only its data, which is on its way to a member with room.
@@ -216,10 +233,47 @@ impl Packing<'_> {
                 .any(|offer| room(demand, offer, member, &Typical::default(), &BTreeSet::new()).is_ok())
         })
     }
+}
 
-    fn could_hold(&self, demand: &Demand, member: &Member) -> bool {
-        let nodes = &member.cluster().status.nodes;
-        let ways = offers(self.view.prices(), demand, member, self.now).unwrap_or_default();
-        ways.iter().any(|offer| could_ever_fit(demand, offer, nodes).is_ok())
+/// Checks that a member could hold such a job if it were empty.
+fn could_hold(view: &View, demand: &Demand, member: &Member, now: TimeMs) -> Result<(), Rejected> {
+    let nodes = &member.cluster().status.nodes;
+    let mut result = Err(Rejected::NodesClosed);
+    for offer in offers(view.prices(), demand, member, now)? {
+        result = result.or_else(|_| could_ever_fit(demand, &offer, nodes));
     }
+    result
+}
+
+/// Returns a better reason than `own`, which concerns a member's present Nodes, if its autoscaler could add others.
+pub(crate) fn lack_of_nodes(
+    view: &View,
+    demand: &Demand,
+    member: &Member,
+    own: &Rejected,
+    now: TimeMs,
+) -> Option<Rejected> {
+    let name = member.name();
+    let mut of_pools = Vec::new();
+    for (key, pool) in view.autoscaled_pools().filter(|(_, pool)| pool.host.0.as_ref() == Some(&name)) {
+        match could_hold(view, demand, &Member::of_pool(pool, Some(member), now), now) {
+            Ok(()) => {
+                return Some(takes_jobs(member).err().unwrap_or(Rejected::AwaitsNodes(key.name.clone())));
+            }
+            Err(reason) => of_pools.push(reason),
+        }
+    }
+    let cluster = member.cluster();
+    let has_gpus = cluster.status.nodes.shapes.iter().any(|shape| shape.gpu_model.is_some());
+    let needs_gpus = demand.spec.pod_sets.iter().any(|set| set.request.gpu_milli > 0);
+    let lacks_model = |reason: &Rejected| matches!(reason, Rejected::GpuModel { .. });
+    if !needs_gpus || (has_gpus && !lacks_model(own)) {
+        return None;
+    }
+    // Only a pool could have the job's GPUs, so the limits of the nearest one are the cause.
+    let nearest = of_pools.into_iter().min_by_key(lacks_model);
+    if has_gpus {
+        return nearest.filter(|reason| !lacks_model(reason));
+    }
+    nearest.or_else(|| cluster.has(Capability::Autoscaler).then_some(Rejected::NoPool(name)))
 }

@@ -103,7 +103,11 @@ pub struct NodesRequest {
     pub unschedulable: Option<bool>,
     /// Marks the Node first as one whose machine the cloud has terminated. Older agents ignore it.
     pub terminated: bool,
+    /// Other work for the agent. The answer is then a [`pb::TaskResult`].
+    pub task: Option<pb::MemberTask>,
 }
+
+impl Eq for pb::MemberTask {}
 
 /// A request to evict one pod, as in the Eviction API. Answered by one final chunk.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -126,8 +130,8 @@ impl From<&HubMessage> for pb::HubMessage {
             HubMessage::ToMember(message) => to_member(message),
             HubMessage::Log(request) => Body::Log(request.into()),
             HubMessage::Nodes(nodes) => {
-                let NodesRequest { request, name, unschedulable, terminated } = nodes.clone();
-                Body::Nodes(pb::NodesRequest { request, name, unschedulable, terminated })
+                let NodesRequest { request, name, unschedulable, terminated, task } = nodes.clone();
+                Body::Nodes(pb::NodesRequest { request, name, unschedulable, terminated, task })
             }
             HubMessage::Evict(request) => Body::Evict(request.into()),
             HubMessage::Outputs(request) => Body::Outputs(request.clone()),
@@ -188,8 +192,14 @@ impl TryFrom<pb::HubMessage> for HubMessage {
             Body::Log(request) => {
                 return request.try_into().map(HubMessage::Log).map_err(|e: FieldError| e.inside("log"));
             }
-            Body::Nodes(pb::NodesRequest { request, name, unschedulable, terminated }) => {
-                return Ok(HubMessage::Nodes(NodesRequest { request, name, unschedulable, terminated }));
+            Body::Nodes(pb::NodesRequest { request, name, unschedulable, terminated, task }) => {
+                return Ok(HubMessage::Nodes(NodesRequest {
+                    request,
+                    name,
+                    unschedulable,
+                    terminated,
+                    task,
+                }));
             }
             Body::Evict(request) => {
                 return request.try_into().map(HubMessage::Evict).map_err(|e: FieldError| e.inside("evict"));

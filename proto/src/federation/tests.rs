@@ -335,11 +335,9 @@ fn hub_messages() -> impl Strategy<Value = HubMessage> {
         Just(HubMessage::Log(log)),
         any::<u64>().prop_map(|request| HubMessage::Cancel { request }),
         any::<(u64, u32)>().prop_map(|(request, chunks)| HubMessage::More { request, chunks }),
-        any::<(u64, Option<String>, Option<bool>, bool)>().prop_map(
-            |(request, name, unschedulable, terminated)| {
-                HubMessage::Nodes(NodesRequest { request, name, unschedulable, terminated })
-            }
-        ),
+        any::<(u64, Option<String>, Option<bool>, bool)>().prop_map(|(request, name, closed, terminated)| {
+            HubMessage::Nodes(NodesRequest { request, name, unschedulable: closed, terminated, task: None })
+        }),
         any::<(u64, Option<u32>, bool)>().prop_map(|(request, grace_seconds, is_deletion)| {
             let (namespace, pod) = ("default".into(), "train-0-x7k2p".into());
             HubMessage::Evict(EvictRequest { request, namespace, pod, grace_seconds, is_deletion })

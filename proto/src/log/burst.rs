@@ -74,12 +74,13 @@ impl Durable for BurstCommand {
 
     fn form(&self) -> pb::BurstCommand {
         let command = match self {
-            BurstCommand::Request { pool, uid, hourly, because } => {
+            BurstCommand::Request { pool, uid, hourly, because, more } => {
                 burst_command::Command::Request(pb::BurstRequest {
                     pool: Some(pool.form()),
                     uid: uid.form(),
                     hourly_micro_usd: hourly.form(),
                     because: because.form(),
+                    more: *more,
                 })
             }
             BurstCommand::Step(step) => burst_command::Command::Step(step.form()),
@@ -110,6 +111,7 @@ impl Durable for BurstCommand {
                 uid: value("uid", form.uid)?,
                 hourly: value("hourly_micro_usd", form.hourly_micro_usd)?,
                 because: value("because", form.because)?,
+                more: form.more,
             },
             burst_command::Command::Step(step) => BurstCommand::Step(value("step", step)?),
             burst_command::Command::Destroy(form) => BurstCommand::Destroy {

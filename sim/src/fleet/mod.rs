@@ -3,6 +3,8 @@
 //! The caller sets the time and ends jobs. Members start every grant at once.
 
 #[cfg(test)]
+mod autoscaler_tests;
+#[cfg(test)]
 mod change_tests;
 #[cfg(test)]
 mod checkpoint_tests;
@@ -20,6 +22,8 @@ pub mod idle;
 mod idle_tests;
 #[cfg(test)]
 mod kueue_tests;
+#[cfg(test)]
+mod replica_tests;
 #[cfg(test)]
 mod resource_quota_tests;
 pub(crate) mod spot;

@@ -1,5 +1,6 @@
 //! `muster burst`: lists, explains and destroys members created by Terraform, resumes pools, and tests modules.
 
+mod discover;
 mod join;
 mod test;
 
@@ -40,6 +41,8 @@ enum BurstVerb {
     Destroy(DestroyArgs),
     /// Let a pool buy members again after three failed joins
     Resume(ResumeArgs),
+    /// Print the pools that match the NodePools of a member's Karpenter
+    Discover(discover::DiscoverArgs),
     /// Check a Terraform module against the contract of burst pools; needs a hub only for --join
     Test(test::TestArgs),
 }
@@ -99,6 +102,7 @@ pub async fn run(args: BurstArgs) -> anyhow::Result<Exit> {
         BurstVerb::Why(args) => why(&args).await,
         BurstVerb::Destroy(args) => destroy(&args).await,
         BurstVerb::Resume(args) => resume(&args).await,
+        BurstVerb::Discover(args) => discover::run(&args).await,
         BurstVerb::Test(args) => test::run(&args).await,
     }
 }

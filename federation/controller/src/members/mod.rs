@@ -16,6 +16,7 @@ mod selecting;
 mod sessions;
 mod silent_pods;
 mod streams;
+mod tasks;
 
 pub use arrivals::{Arrivals, HandshakeSlot};
 pub use documents::TravellingDocuments;

@@ -11,6 +11,7 @@
 //! runs, and each result is proposed as a step that apply checks. Intent, lock and state survive a leader's death; the
 //! next leader repeats the run, which is always safe.
 
+mod autoscalers;
 mod child;
 mod error;
 mod folder;

@@ -16,6 +16,7 @@ use muster_proto::federation::NodesRequest;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use super::autoscalers::Autoscalers;
 use super::error::StoreError;
 use super::folder::{Folder, Workplace};
 use super::modules;
@@ -80,7 +81,17 @@ impl Runner {
 
     /// Runs until it is cancelled.
     pub async fn run(self, cancel: CancellationToken) {
-        self.0.hub.clone().in_each_term(cancel, |term| self.reign(term)).await;
+        let RunnerParts { hub, sessions, streams, .. } = &*self.0;
+        let autoscalers =
+            Autoscalers { hub: hub.clone(), sessions: sessions.clone(), streams: streams.clone() };
+        let both = |term: Term| {
+            let orders = term.over.clone().run_until_cancelled_owned(autoscalers.run());
+            let runs = self.reign(term);
+            async {
+                tokio::join!(orders, runs);
+            }
+        };
+        hub.clone().in_each_term(cancel, both).await;
     }
 
     /// Executes committed intents until this replica loses leadership.

@@ -44,10 +44,14 @@ impl State {
 impl Step<'_> {
     pub(super) fn burst(&mut self, command: &BurstCommand) -> Result<Answer, Rejection> {
         match command {
-            BurstCommand::Request { pool, uid, hourly, because } => {
-                self.request_member(pool, *uid, *hourly, because)
+            BurstCommand::Request { pool, uid, hourly, because, more } => {
+                let mut answer = Answer::Done;
+                for needed in (1..=*more as usize + 1).rev() {
+                    answer = self.request_member(pool, *uid, *hourly, because, needed)?;
+                }
+                Ok(answer)
             }
-            BurstCommand::Step(step) => self.step_intent(step),
+            BurstCommand::Step(step) => self.step_batch(step),
             BurstCommand::Destroy { pool, member, principal } => {
                 self.want_gone(pool, member.as_ref(), principal)
             }
@@ -60,12 +64,14 @@ impl Step<'_> {
         }
     }
 
+    /// Adds one intent, if the pool has room for `needed`.
     fn request_member(
         &mut self,
         key: &Key,
         uid: Uid,
         hourly: MicroUsd,
         because: &Arc<str>,
+        needed: usize,
     ) -> Result<Answer, Rejection> {
         let (there, pool) = self.find_pool(key)?;
         if there.meta.uid != uid {
@@ -77,7 +83,8 @@ impl Step<'_> {
         if pool.is_paused() {
             return Err(Rejection::Forbidden(key.clone(), "the pool has stopped buying after failed joins"));
         }
-        if pool.active().count() >= pool.spec.max as usize && !muster_model::mutant!(burst_beyond_max) {
+        if pool.active().count() + needed > pool.spec.max as usize && !muster_model::mutant!(burst_beyond_max)
+        {
             return Err(Rejection::TooMany { what: "members of the pool", limit: pool.spec.max.into() });
         }
         let intent = self.new_intent(&there, hourly, because);
@@ -105,6 +112,23 @@ impl Step<'_> {
             terminated: TerminatedMachines::default(),
             account: self.open_account(pool, hourly),
         }
+    }
+
+    /// Moves an intent and its batch. They count as one failure.
+    fn step_batch(&mut self, step: &IntentStep) -> Result<Answer, Rejection> {
+        let (_, before) = self.find_pool(&step.pool)?;
+        let answer = self.step_intent(step)?;
+        let batch = before.intent(step.intent).into_iter().flat_map(|intent| before.batch_of(intent));
+        for other in batch.filter(|other| other.id != step.intent) {
+            let (there, _) = self.find_pool(&step.pool)?;
+            self.change_pool(&there, |pool| {
+                pool.status.failures = before.status.failures;
+                pool.status.failed_joins = before.status.failed_joins;
+            });
+            // A Node that a fault holds stays in its phase, and takes the step later.
+            let _is_held = self.step_intent(&IntentStep { intent: other.id, ..step.clone() });
+        }
+        Ok(answer)
     }
 
     fn step_intent(&mut self, step: &IntentStep) -> Result<Answer, Rejection> {
@@ -204,7 +228,14 @@ impl Step<'_> {
         let intent = object.burst_pool().and_then(|pool| pool.intent(step.intent));
         let cost = intent.map(|intent| intent.cost).unwrap_or_default();
         let failure = step.failure.as_deref().map(|why| format!(": {why}")).unwrap_or_default();
+        let is_autoscaled = object.burst_pool().is_some_and(|pool| pool.spec.is_autoscaled());
         let (reason, message) = match step.to {
+            IntentPhase::Applying if is_autoscaled => {
+                ("Applying", format!("The autoscaler is asked for {member}"))
+            }
+            IntentPhase::Destroying if is_autoscaled => {
+                ("Destroying", format!("{member} is given up{failure}"))
+            }
             IntentPhase::Requested => return,
             IntentPhase::Applying => ("Applying", format!("Terraform makes {member}")),
             IntentPhase::Joining if object.burst_pool().is_some_and(|pool| pool.spec.host.0.is_some()) => {
@@ -327,6 +358,9 @@ fn advance(pool: &mut BurstPool, step: &IntentStep, now: muster_model::TimeMs) {
         intent.failure.clone_from(&step.failure);
     }
     match step.to {
+        // An autoscaler without stock costs nothing.
+        IntentPhase::Applying if pool.spec.is_autoscaled() => {}
+        IntentPhase::Joining if pool.spec.is_autoscaled() => intent.billed_from = Some(now),
         IntentPhase::Applying => intent.billed_from = Some(now),
         IntentPhase::Gone | IntentPhase::Failed => {
             intent.cost = intent.billed_until(now);

@@ -56,6 +56,7 @@ fn request(uid: u128) -> Command {
         uid: Uid(uid),
         hourly: MicroUsd(3_600_000_000),
         because: "jobs wait".into(),
+        more: 0,
     })
 }
 

@@ -20,6 +20,9 @@ fn problem(pool: &BurstPoolSpec, host: &Cluster) -> Option<(String, &'static str
     if !host.has(Capability::SeveralNodes) {
         return Some(("is no Kubernetes cluster".to_owned(), "use a module that creates members"));
     }
+    if pool.is_autoscaled() && !host.has(Capability::NodeOrders) {
+        return Some(("has an agent that cannot ask for Nodes".to_owned(), "upgrade it"));
+    }
     // Jobs are priced, and kept off spot machines, by their member.
     if spec.price_class != pool.member.price_class || !covers(&spec.location, &pool.member.location) {
         let problem = format!("is {} in {}, unlike the pool", spec.price_class.word(), spec.location);

@@ -18,7 +18,7 @@ pub(super) fn outlook(look: &Look<'_>, view: &View) -> PoolOutlook {
 }
 
 /// Returns the reason, if any, why the pool cannot grow regardless of demand.
-fn refusal(
+pub(super) fn refusal(
     object: &Object,
     pool: &BurstPool,
     hourly: &Result<MicroUsd, Rejected>,
@@ -74,7 +74,7 @@ fn refusal(
 
 /// Decides whether the waiting jobs justify the price. Jobs that fit no member would wait forever, so they justify any
 /// price that the pool's owner allows.
-fn judge(pool: &BurstPool, demand: &PoolDemand, hourly: MicroUsd) -> Verdict {
+pub(super) fn judge(pool: &BurstPool, demand: &PoolDemand, hourly: MicroUsd) -> Verdict {
     let whole = pool.active().filter(|intent| !intent.is_damaged()).count();
     if whole < pool.spec.min as usize {
         return Verdict::Wanted(format!("{whole} members, and spec.min is {}", pool.spec.min).into());

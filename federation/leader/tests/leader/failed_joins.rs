@@ -58,7 +58,8 @@ fn a_pool_stops_buying_after_three_failed_joins_until_it_is_resumed() {
         .assert_eq(&hub.verdict());
 
     let uid = hub.state.get(&pool_key()).unwrap().meta.uid;
-    let late = BurstCommand::Request { pool: pool_key(), uid, hourly: MicroUsd(1), because: "".into() };
+    let late =
+        BurstCommand::Request { pool: pool_key(), uid, hourly: MicroUsd(1), because: "".into(), more: 0 };
     assert!(matches!(hub.apply(Command::Burst(Box::new(late))).0, Answer::Rejected(_)));
 
     let resume = BurstCommand::Resume { pool: pool_key(), principal: Principal::new("petra") };

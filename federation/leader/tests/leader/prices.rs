@@ -132,7 +132,8 @@ fn a_pool_member_follows_the_price_of_the_nodes_that_it_was_requested_with() {
     let mut hub = hub(level::LIVE_COSTS);
     hub.apply(pool(|_| {}));
     let uid = hub.state.get(&pool_key()).unwrap().meta.uid;
-    let request = BurstCommand::Request { pool: pool_key(), uid, hourly: MicroUsd(16), because: "".into() };
+    let request =
+        BurstCommand::Request { pool: pool_key(), uid, hourly: MicroUsd(16), because: "".into(), more: 0 };
     hub.apply(Command::Burst(Box::new(request)));
     hub.apply(replacing(pool(|spec| spec.shapes[0].nodes = 5)));
     hub.apply(replacing(book(&[("aws", "us-east-1", 2)])));

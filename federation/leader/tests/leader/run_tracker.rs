@@ -80,7 +80,7 @@ impl Edge {
         edge.later(0);
         let uid = edge.state.get(&pool_key()).expect("the pool").meta.uid;
         let because = "a job waits".into();
-        let request = BurstCommand::Request { pool: pool_key(), uid, hourly: MicroUsd(1), because };
+        let request = BurstCommand::Request { pool: pool_key(), uid, hourly: MicroUsd(1), because, more: 0 };
         apply(&mut edge.state, 0, Command::Burst(Box::new(request)));
         edge.moves(IntentPhase::Applying);
         edge

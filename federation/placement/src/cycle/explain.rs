@@ -10,6 +10,7 @@ use muster_quota::Quotas;
 use super::admission::Growth;
 use super::spread::Spreading;
 use super::{Cycle, Precedence, rank_of, score};
+use crate::burst::lack_of_nodes;
 use crate::known::member::{Member, takes_jobs};
 use crate::known::spread_jobs::queued_spec;
 use crate::known::view::View;
@@ -134,6 +135,17 @@ impl Cycle<'_> {
         sized.unwrap_or(spec)
     }
 
+    /// Replaces a reason that concerns a member's present Nodes, if its autoscaler could add others.
+    fn mention_autoscaler(&self, report: &mut ClusterReport, demand: &Demand, member: &Member) {
+        let Some(reason) = &report.rejected else { return };
+        if reason.is_temporary() && *reason != Rejected::NodesClosed {
+            return;
+        }
+        if let Some(better) = lack_of_nodes(self.view, demand, member, reason, self.now) {
+            report.rejected = Some(better);
+        }
+    }
+
     /// Returns a job's requirements, or the obstacle that holds it back on every member.
     fn demand_of(&self, job: &Key, spec: &Arc<JobSpec>) -> Result<Demand, Rejected> {
         let held_by = self.view.queue().held_by(job);
@@ -215,7 +227,11 @@ impl Cycle<'_> {
         let precedence = Precedence { position, bucket: &Bucket::of(spec) };
         let mut clusters: Vec<(Option<Score>, ClusterReport)> = match &demand {
             Ok(demand) => {
-                let explained = |(name, member)| self.explain_at(demand, &precedence, name, member);
+                let explained = |(name, member)| {
+                    let (score, mut report) = self.explain_at(demand, &precedence, name, member);
+                    self.mention_autoscaler(&mut report, demand, member);
+                    (score, report)
+                };
                 self.view.members().map(explained).collect()
             }
             Err(obstacle) => self.view.members().map(|(name, _)| refused(name, obstacle.clone())).collect(),
@@ -296,7 +312,8 @@ impl Cycle<'_> {
         name: &MemberName,
         member: &Member,
     ) -> (Option<Score>, ClusterReport) {
-        let offers = match offers(self.view.prices(), demand, member, self.now) {
+        let offers = offers(self.view.prices(), demand, member, self.now);
+        let offers = match offers.and_then(|offers| self.siblings(demand).keep_apart(member, offers)) {
             Ok(offers) => offers,
             // An outage closes all Nodes, so the member's own state is the cause.
             Err(Rejected::NodesClosed) => {
@@ -338,7 +355,6 @@ impl Cycle<'_> {
         offer: Offer,
     ) -> Judged {
         let rank = rank_of(demand, member, &offer, self.siblings(demand).at(name, member));
-
         let blocked = self.reservations.blocked_nodes(
             name,
             precedence.position,

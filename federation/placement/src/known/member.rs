@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use muster_model::{
-    Added, AgentLevel, Availability, BurstPoolSpec, Cluster, ClusterStatus, Document, Key, MemberName, Meta,
-    Nodes, Object, Readiness, Status, TimeMs, Uid, Unavailable, level,
+    Added, AgentLevel, Availability, BurstPoolSpec, Cluster, ClusterStatus, Document, GPU_RESOURCES, Key,
+    MemberName, Meta, Nodes, Object, Readiness, Status, TimeMs, Uid, Unavailable, level,
 };
 
 use crate::packing::packer::Packer;
@@ -30,10 +30,21 @@ impl Member {
             can_fence: true,
             ..ClusterStatus::default()
         };
-        let cluster =
-            Cluster { spec: host.map_or(&pool.member, |host| &host.cluster().spec).clone(), status };
+        let mut spec = host.map_or(&pool.member, |host| &host.cluster().spec).clone();
+        let mut key = Key::cluster("imagined");
+        if pool.is_autoscaled() {
+            spec.labels.extend(pool.member.labels.clone());
+            // A pod that asks for a GPU tolerates the taint of that name.
+            let taints = pool.member.taints.iter().filter(|taint| !GPU_RESOURCES.contains(&&*taint.key));
+            spec.taints.extend(taints.cloned());
+            // Jobs may select the member by its name.
+            if let Some(host) = host {
+                key = host.0.key.clone();
+            }
+        }
+        let cluster = Cluster { spec, status };
         let meta = Meta::new(Uid(0), TimeMs(0));
-        let (key, document) = (Key::cluster("imagined"), Document::default());
+        let document = Document::default();
         Member(Arc::new(Object { key, meta, document, status: Status::Cluster(Box::new(cluster)) }))
     }
 

@@ -33,8 +33,8 @@ pub struct Offer {
     pub nodes: Option<Arc<BTreeSet<u32>>>,
     /// The part of these Nodes that each pod set may use; empty if all sets may use all of them.
     pub by_set: Vec<Arc<BTreeSet<u32>>>,
-    /// The Nodes on which the job has failed, if there are any.
-    pub failed_on: Option<Arc<BTreeSet<u32>>>,
+    /// The Nodes that the job takes last, because it has failed there or has a sibling there.
+    pub avoided: Option<Arc<BTreeSet<u32>>>,
     /// The partition policy that the job gets there.
     pub policy: GrantPolicy,
     /// Whether pods that prefer one topology domain may be spread over several.
@@ -182,7 +182,7 @@ pub fn gang<'a>(demand: &'a Demand, offer: &'a Offer) -> Gang<'a> {
         model: gpus.model.as_ref(),
         requests: &gpus.requests,
         only: nodes.as_deref(),
-        failed_on: offer.failed_on.as_deref(),
+        avoided: offer.avoided.as_deref(),
         by_set,
     }
 }
@@ -215,18 +215,9 @@ fn offer(
     }
     let risks_deadline = deadline::check(demand, cluster.spec.price_class, &quote, now)?;
     let policy = demand.policy(cluster);
-    let failed_on = demand.spec.rules.share_of.map(|job| cluster.status.health.failures_of(job));
-    let failed_on = failed_on.filter(|nodes| !nodes.is_empty()).map(Arc::new);
-    Ok(Offer {
-        gpus,
-        nodes: None,
-        failed_on,
-        by_set: Vec::new(),
-        policy,
-        apart: false,
-        risks_deadline,
-        quote,
-    })
+    let avoided = demand.spec.rules.share_of.map(|job| cluster.status.health.failures_of(job));
+    let avoided = avoided.filter(|nodes| !nodes.is_empty()).map(Arc::new);
+    Ok(Offer { gpus, nodes: None, avoided, by_set: Vec::new(), policy, apart: false, risks_deadline, quote })
 }
 
 fn is_wanted(_: &Demand, member: &Member) -> Result<(), Rejected> {

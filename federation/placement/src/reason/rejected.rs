@@ -221,6 +221,12 @@ pub enum Rejected {
     NodesClosed,
     /// The job needs some of the member's quarantined Nodes, whose number this is.
     Quarantined(usize),
+    /// The member has no suitable Nodes yet, and this burst pool can ask its autoscaler for some.
+    AwaitsNodes(Arc<str>),
+    /// The member has an autoscaler, but neither GPUs nor a burst pool.
+    NoPool(MemberName),
+    /// A rule of the template keeps the replica out of every domain of this topology key.
+    Apart(Arc<str>),
     /// Some Nodes have no driver that is known to support the job's CUDA.
     OldDriver {
         /// The job's CUDA.
@@ -261,6 +267,8 @@ impl Rejected {
                 | Rejected::ZoneLost { .. }
                 | Rejected::NodesClosed
                 | Rejected::Quarantined(_)
+                | Rejected::AwaitsNodes(_)
+                | Rejected::Apart(_)
                 | Rejected::NotReady(_)
                 | Rejected::Unreachable(_)
                 | Rejected::NoCopy { .. }
@@ -303,6 +311,7 @@ impl Rejected {
             | Rejected::CannotFence(_)
             | Rejected::AgentTooOld(_)
             | Rejected::OldDriver { .. }
+            | Rejected::NoPool(_)
             | Rejected::NoJobFiles(_)
             | Rejected::CheckpointDirInImage
             | Rejected::CannotReadData(_) => 7,
@@ -315,6 +324,8 @@ impl Rejected {
             | Rejected::Drained { .. }
             | Rejected::NodesClosed
             | Rejected::Quarantined(_)
+            | Rejected::AwaitsNodes(_)
+            | Rejected::Apart(_)
             | Rejected::NotReady(_)
             | Rejected::Unreachable(_)
             | Rejected::Data(_)

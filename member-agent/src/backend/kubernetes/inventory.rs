@@ -17,8 +17,10 @@ use muster_model::{
     Hardware, IndexSet, NodeLabel, NodeLabels, NodeShape, NodeSignal, Notice, Notices, PodRoom, Resources,
     Taint,
 };
+use muster_proto::federation::pb::NodeOrder;
 use tokio::sync::watch;
 
+use super::arrivals::Arrivals;
 use super::node::NodeView;
 use super::view::View;
 use crate::shim::durable::{self, Durability};
@@ -58,6 +60,7 @@ struct Places {
     names: Vec<String>,
     /// Cached labels, with the version of the view they were computed from.
     labels: (u64, NodeLabels),
+    arrivals: Arrivals,
 }
 
 impl Inventory {
@@ -78,8 +81,9 @@ impl Inventory {
     pub fn nodes(&self) -> std::io::Result<ClusterNodes> {
         // Read the version first, so that a concurrent change is picked up next time.
         let relabelled = self.view.relabelled();
-        let nodes = self.view.nodes();
+        let mut nodes = self.view.nodes();
         let mut places = self.lock();
+        places.arrivals.close(&mut nodes);
         let settled = settle(&places.names, &nodes);
         if places.names != settled {
             durable::write_json(&self.state, FILE, &settled, Durability::Synced)?;
@@ -98,9 +102,22 @@ impl Inventory {
         })
     }
 
+    /// Notes the orders that an autoscaler has yet to deliver.
+    pub(super) fn await_orders(&self, orders: &[NodeOrder]) {
+        let nodes = self.view.nodes();
+        if self.lock().arrivals.update(orders, &nodes) {
+            self.view.capacity_changed.send_replace(());
+        }
+    }
+
     /// Returns why no Node can start pods, or an empty string if there is no problem.
     pub fn trouble(&self) -> Arc<str> {
         self.view.trouble()
+    }
+
+    /// Returns a namespace that the agent may use, if it is kept to some.
+    pub(super) fn first_namespace(&self) -> Option<&str> {
+        self.namespaces.first().map(String::as_str)
     }
 
     /// The name of the Node at a position.

@@ -172,7 +172,11 @@ fn checkpoint_folders_of_a_job() {
 
 #[test]
 fn replica_of_a_deployment() {
-    let serving = Serving { deployment: "chat".into(), spot: Some(SpotUse::Require) };
+    let serving = Serving {
+        deployment: "chat".into(),
+        spot: Some(SpotUse::Require),
+        apart: muster_model::Added::default(),
+    };
     let rules = JobRules { serving: Some(Arc::new(serving)), ..JobRules::default() };
     let spec = JobSpec { rules, ..JobSpec::default() };
     check_spec(

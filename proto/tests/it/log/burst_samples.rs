@@ -34,6 +34,7 @@ pub fn commands() -> Vec<Command> {
             uid: uid(5),
             hourly: MicroUsd(9_600_000),
             because: "3 jobs wait".into(),
+            more: 0,
         },
         BurstCommand::Step(step),
         BurstCommand::Destroy {

@@ -67,23 +67,19 @@ fn adopt() -> Adopt {
         node_labels: NodeLabels::default(),
         trouble: "".into(),
         data_refusal: "".into(),
-        capabilities: muster_model::Added::default(),
+        capabilities: Added::default(),
         file_support: muster_model::FileSupport::default(),
         notices: muster_model::Notices::default(),
-        hardware: muster_model::Added::default(),
+        hardware: Added::default(),
     };
     Adopt { capacity, held: vec![held] }
 }
 
 /// All commands, by the name of their golden file.
 pub fn entries() -> Vec<(String, Entry)> {
-    let all = commands()
-        .into_iter()
-        .chain(burst_samples::commands())
-        .chain(chaos_samples::commands())
-        .chain(gpu_use_samples::commands())
-        .chain([super::model_samples::command(), super::cluster_samples::judge_node()])
-        .chain(quota_samples::commands());
+    let single = vec![super::model_samples::command(), super::cluster_samples::judge_node()];
+    let all = commands().into_iter().chain(burst_samples::commands()).chain(chaos_samples::commands());
+    let all = all.chain(gpu_use_samples::commands()).chain(single).chain(quota_samples::commands());
     let mut all: Vec<_> = all.map(|c| (command_name(&c).to_owned(), c)).collect();
     for spec in specs().into_iter().chain(quota_samples::specs()).chain(gpu_use_samples::specs()) {
         let name = format!("put-{}", spec_name(&spec));
@@ -215,10 +211,10 @@ fn commands() -> Vec<Command> {
             node_labels: NodeLabels::default(),
             trouble: "".into(),
             data_refusal: "".into(),
-            capabilities: muster_model::Added::default(),
+            capabilities: Added::default(),
             file_support: muster_model::FileSupport::default(),
             notices: muster_model::Notices::default(),
-            hardware: muster_model::Added::default(),
+            hardware: Added::default(),
         }),
         Command::ChangeNodes(NodesChange {
             member: member.clone(),

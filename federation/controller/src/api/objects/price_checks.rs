@@ -25,6 +25,9 @@ pub async fn check_price(call: &Call, name: &str, spec: &Spec) -> Result<(), Sta
 }
 
 fn missing_module(call: &Call, pool: &BurstPoolSpec) -> Option<FieldError> {
+    if pool.is_autoscaled() {
+        return None;
+    }
     let error = crate::terraform::module_files(&pool.module, call.api.modules.as_deref()).err()?;
     Some(FieldError::invalid_text("spec.module", &pool.module, error.to_string()))
 }

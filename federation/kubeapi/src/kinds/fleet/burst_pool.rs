@@ -1,11 +1,11 @@
-//! `muster.sh/v1alpha1 BurstPool`: members that Terraform creates when the queue justifies their price.
+//! `muster.sh/v1alpha1 BurstPool`: members that Terraform creates, or Nodes that an autoscaler adds, when the queue justifies their price.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use muster_model::{
-    BurstPool, BurstPoolSpec, DurationMs, GpuModel, Intent, MemberName, NodeShape, Object, PoolCondition,
-    PoolConditionKind, PoolHost, PowerOffAfter, Resources, Spec, TimeMs,
+    AUTOSCALER_MODULE, BurstPool, BurstPoolSpec, DurationMs, GpuModel, Intent, MemberName, NodeShape, Object,
+    PoolCondition, PoolConditionKind, PoolHost, PowerOffAfter, Resources, Spec, TimeMs,
 };
 use serde_json::{Value, json};
 
@@ -71,7 +71,9 @@ pub(crate) static KIND: StoredKind = StoredKind {
 fn default(object: &mut Value) {
     let Some(spec) = object.get_mut("spec").and_then(Value::as_object_mut) else { return };
     let module = spec.get("module").and_then(Value::as_str).and_then(burst_modules::find);
-    if module.is_some_and(|module| module.provider.is_some()) {
+    if module.is_some_and(|module| module.provider.is_some())
+        || spec.get("module").is_some_and(|it| it == AUTOSCALER_MODULE)
+    {
         set_default(spec, "joinTimeout", scalar::duration_text(CLOUD_JOIN_TIME));
     }
     set_default(spec, "min", 0);
@@ -142,9 +144,14 @@ fn check_counts(spec: &At<'_>, errors: &mut Vec<FieldError>) {
 fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
     let spec = At::root(object, "").field("spec");
     let mut errors = Vec::new();
-    let Spec::Cluster(member) = (cluster::KIND.read)(&member_document(object))?.spec else {
+    let Spec::Cluster(mut member) = (cluster::KIND.read)(&member_document(object))?.spec else {
         return Err(vec![spec.field("location").invalid("cannot be read")]);
     };
+    // These labels select Nodes, which lack those that a member gets by default.
+    if spec.field("module").text() == AUTOSCALER_MODULE {
+        member.labels =
+            spec.field("labels").entries().map(|(key, value)| (key.into(), value.text().into())).collect();
+    }
     let price_cap = spec.field("priceCap");
     if !price_cap.is_set() {
         errors.push(price_cap.required("USD per hour as a decimal string, such as \"12.50\""));
@@ -206,6 +213,7 @@ fn show(object: &Object, live: &Live<'_>, out: &mut String) {
     fields.list("conditions", conditions(pool, object), |out, (kind, told)| {
         condition(out, &shown(kind, &told));
     });
+    fields.literal("observedGeneration", &object.meta.generation);
     fields.literal("active", &pool.active().count());
     fields.literal("failures", &status.failures);
     fields.plain("costSoFar", &pool.cost_at(now));
@@ -251,6 +259,7 @@ fn conditions(pool: &BurstPool, object: &Object) -> Vec<(&'static str, PoolCondi
             };
             PoolCondition { holds: worst.holds, reason, message, since, kind: worst.kind }
         }
+        [_, Some((_, price))] if pool.spec.is_autoscaled() => price.clone(),
         [terraform, _] => terraform.as_ref().filter(|(_, told)| !told.holds).map_or_else(
             || PoolCondition {
                 kind: PoolConditionKind::Terraform,
@@ -262,7 +271,9 @@ fn conditions(pool: &BurstPool, object: &Object) -> Vec<(&'static str, PoolCondi
             |(_, told)| told.clone(),
         ),
     };
-    std::iter::once(("Ready", ready)).chain(sides.into_iter().flatten()).collect()
+    // Flux stops waiting for an object that is stalled.
+    let stalled = pool.is_paused().then(|| ("Stalled", PoolCondition { holds: true, ..ready.clone() }));
+    std::iter::once(("Ready", ready)).chain(sides.into_iter().flatten()).chain(stalled).collect()
 }
 
 fn paused(pool: &BurstPool, name: &str) -> PoolCondition {

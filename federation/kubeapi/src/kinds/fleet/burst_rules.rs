@@ -1,6 +1,6 @@
 //! Checks that a burst pool suits its module.
 
-use muster_model::PROCESS_MODULE;
+use muster_model::{AUTOSCALER_MODULE, PROCESS_MODULE};
 use serde_json::Value;
 
 use super::burst_modules::{self, CUSTOM, MODULES, Module, Need, OF_THE_HUB, POWERING_OFF, Takes};
@@ -11,12 +11,18 @@ use crate::validate::names;
 /// Checks the module, its variables, and the fields that it constrains.
 pub(crate) fn check(spec: &At<'_>, errors: &mut Vec<FieldError>) {
     let module = spec.field("module");
+    if module.text() == AUTOSCALER_MODULE {
+        return check_autoscaled(spec, errors);
+    }
     let known = burst_modules::find(module.text());
     let is_custom = module.text().strip_prefix(CUSTOM).is_some_and(|name| names::dns_label(name).is_empty());
     if known.is_none() && !is_custom {
         let names: Vec<&str> = MODULES.iter().map(|module| module.name).collect();
         let names = names.join(", ");
-        errors.push(module.invalid(format!("there is no such module; use {names}, or ./NAME for your own")));
+        errors
+            .push(module.invalid(format!(
+                "there is no such module; use {names}, autoscaler, or ./NAME for your own"
+            )));
         return;
     }
     for (name, value) in spec.field("variables").entries() {
@@ -116,6 +122,30 @@ fn check_built_in(module: &Module, spec: &At<'_>, errors: &mut Vec<FieldError>) 
     }
 }
 
+fn check_autoscaled(spec: &At<'_>, errors: &mut Vec<FieldError>) {
+    let cluster = spec.field("cluster");
+    if !names::dns_subdomain(cluster.text()).is_empty() {
+        errors.push(cluster.required("the name of the member that has the autoscaler"));
+    }
+    let nodes = spec.field("nodes");
+    let is_one_with_gpus = |node: At<'_>| {
+        node.field("count").count() == Some(1) && node.down(&["gpu", "count"]).count() > Some(0)
+    };
+    if nodes.items().count() != 1 || !nodes.items().all(is_one_with_gpus) {
+        errors.push(nodes.invalid("must be one entry with GPUs and count 1; spec.max is the most Nodes, and each shape needs its own pool"));
+    }
+    for field in
+        ["backend", "powerOffAfter"].map(|name| spec.field(name)).iter().filter(|field| field.is_set())
+    {
+        errors.push(field.invalid("applies only to Terraform modules: leave it out"));
+    }
+    for (name, value) in spec.field("variables").entries() {
+        if name != "provisioningClass" || !value.value.is_string() {
+            errors.push(value.invalid("module autoscaler has only the text provisioningClass"));
+        }
+    }
+}
+
 fn check_host(spec: &At<'_>, errors: &mut Vec<FieldError>) {
     let cluster = spec.field("cluster");
     errors.extend(names::dns_subdomain(cluster.text()).into_iter().map(|rule| cluster.invalid(rule)));
@@ -179,7 +209,7 @@ mod tests {
             changed("gcp-spot", "/powerOffAfter", json!("0s")),
         ];
         expect![[r#"
-            spec.module: Invalid value: "./../mine": there is no such module; use process-cluster, aws-spot, gcp-spot, aws-node-group, gcp-node-pool, or ./NAME for your own
+            spec.module: Invalid value: "./../mine": there is no such module; use process-cluster, aws-spot, gcp-spot, aws-node-group, gcp-node-pool, autoscaler, or ./NAME for your own
             spec.variables.subnet_id: Required value: see terraform/modules/aws-spot/README.md
             spec.variables[public_ip]: Invalid value: "yes": must be true or false
             spec.variables[join_token]: Invalid value: "x": is set by the hub: leave it out

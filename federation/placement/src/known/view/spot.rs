@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use muster_model::{
-    AttemptState, CheckpointRecord, Cluster, DurationMs, JobPhase, Key, Location, MemberName, Notice, Object,
-    PriceClass, TimeMs, Uid,
+    AttemptState, BurstPoolSpec, CheckpointRecord, Cluster, DurationMs, JobPhase, Key, Location, MemberName,
+    Notice, Object, PriceClass, TimeMs, Uid,
 };
 
 use super::View;
@@ -26,6 +26,8 @@ pub(super) struct Spot {
     checkpoints: BTreeMap<Uid, Arc<CheckpointRecord>>,
     /// One future member of each burst pool.
     pools: BTreeMap<Key, Member>,
+    /// The pools of autoscalers, each with all Nodes that it may have.
+    autoscaled: BTreeMap<Key, BurstPoolSpec>,
 }
 
 impl View {
@@ -91,10 +93,18 @@ impl View {
         self.spot.checkpoints.extend(job.checkpoints.clone().map(|record| (new.meta.uid, record)));
     }
 
+    pub(crate) fn autoscaled_pools(&self) -> impl Iterator<Item = (&Key, &BurstPoolSpec)> {
+        self.spot.autoscaled.iter()
+    }
+
     pub(super) fn set_pool(&mut self, key: &Key, object: Option<&Arc<Object>>) {
         let pool = object.and_then(|object| object.burst_pool());
+        let whole =
+            pool.filter(|pool| pool.spec.is_autoscaled()).map(|pool| pool.spec.with_nodes(pool.spec.max));
+        self.spot.autoscaled.remove(key);
+        self.spot.autoscaled.extend(whole.clone().map(|spec| (key.clone(), spec)));
         let pool = pool.filter(|pool| pool.spec.max > 0 && !pool.is_paused());
-        let new = pool.map(|pool| Member::of_pool(&pool.spec, None, TimeMs(0)));
+        let new = pool.map(|pool| Member::of_pool(whole.as_ref().unwrap_or(&pool.spec), None, TimeMs(0)));
         let old = self.spot.pools.remove(key);
         // Jobs that wait for a spot pool may start once it is gone.
         let is_same = old.as_ref().map(Member::cluster) == new.as_ref().map(Member::cluster);

@@ -25,13 +25,8 @@ impl fmt::Display for Rejected {
             Rejected::OutsideFlavor(label) => write!(f, "no suitable Node has the flavor's label {label}"),
             Rejected::BeingDeleted => f.write_str("is being deleted"),
             Rejected::NotJoined => f.write_str("no agent has joined"),
-            Rejected::ClusterSelector(requirement) => match self.wanted_places() {
-                Some(places) => write!(f, "it is not in {places}"),
-                None => write!(f, "its labels do not match clusterSelector {requirement}"),
-            },
-            Rejected::NodeSelector(requirement) => {
-                write!(f, "its labels do not match nodeSelector {requirement}")
-            }
+            Rejected::ClusterSelector(rule) => cluster_selector(f, rule, self.wanted_places()),
+            Rejected::NodeSelector(rule) => write!(f, "its labels do not match nodeSelector {rule}"),
             Rejected::NodeLabels(requirement) => node_labels(f, requirement),
             Rejected::Taint(taint) => write!(f, "has taint {taint}, which the job does not tolerate"),
             Rejected::NodeTaint(taint) => {
@@ -93,6 +88,13 @@ impl fmt::Display for Rejected {
             Rejected::Cordoned => f.write_str("is cordoned"),
             Rejected::Quarantined(nodes) => write!(f, "has {} in quarantine", count(*nodes as u64, "Node")),
             Rejected::OldDriver { needed, nodes, found } => old_driver(f, *needed, *nodes, found),
+            Rejected::AwaitsNodes(pool) => {
+                write!(f, "has no Nodes for it yet; pool {pool} can add them")
+            }
+            Rejected::NoPool(_) => f.write_str("has an autoscaler, but no GPUs and no burst pool"),
+            Rejected::Apart(key) => {
+                write!(f, "its rule to keep replicas apart allows no further {key}")
+            }
             Rejected::NodesClosed => f.write_str("none of its Nodes that would do takes pods now"),
             Rejected::NotReady(None) => f.write_str("is not ready: its agent has not been in contact"),
             Rejected::NotReady(Some(since)) => write!(f, "is not ready: out of contact since {since}"),
@@ -215,4 +217,15 @@ fn old_driver(
     }
     let drivers: Vec<String> = found.iter().map(Driver::to_string).collect();
     write!(f, "has {nodes} with a driver too old for CUDA {needed}: {}", drivers.join(", "))
+}
+
+fn cluster_selector(
+    f: &mut fmt::Formatter<'_>,
+    rule: &Requirement,
+    places: Option<impl fmt::Display>,
+) -> fmt::Result {
+    match places {
+        Some(places) => write!(f, "it is not in {places}"),
+        None => write!(f, "its labels do not match clusterSelector {rule}"),
+    }
 }

@@ -146,6 +146,11 @@ impl Rejected {
             Rejected::Cordoned => "wait, or uncordon it".to_owned(),
             Rejected::Quarantined(_) => "wait, or see the evidence in `muster node health`".to_owned(),
             Rejected::OldDriver { found, .. } => newer_driver(found),
+            Rejected::AwaitsNodes(pool) => format!("wait, or see `muster burst why {pool}`"),
+            Rejected::NoPool(member) => format!("apply a pool that `muster burst discover {member}` prints"),
+            Rejected::Apart(_) => {
+                "add Nodes, make the rule a preference, or roll out with maxUnavailable: 1".to_owned()
+            }
             Rejected::NodesClosed => "wait, or see what `kubectl get nodes` says of them".to_owned(),
             Rejected::NotReady(_) => "wait, or look why its agent is out of contact".to_owned(),
             Rejected::Unreachable(_) => "wait, or see the error in `muster describe cluster`".to_owned(),

@@ -83,4 +83,10 @@ pub const LINES: &[(&str, u32)] = &[
     ("NodeName.node = 2 string", level::NODE_HEALTH),
     ("Hang.at_ms = 1 uint64", level::NODE_HEALTH),
     ("Hang.ranks = 2 repeated RankState", level::NODE_HEALTH),
+    ("BurstRequest.more = 5 uint32", level::AUTOSCALERS),
+    ("Serving.apart = 3 repeated ApartRule", level::REPLICAS_APART),
+    ("ApartRule.topology_key = 1 string", level::REPLICAS_APART),
+    ("ApartRule.max_skew = 2 optional uint32", level::REPLICAS_APART),
+    ("ApartRule.group = 3 string", level::REPLICAS_APART),
+    ("Impact.deployment = 21 optional string", level::REPLICA_SUCCESSORS),
 ];

@@ -49,11 +49,8 @@ pub fn burst_command() -> Of<BurstCommand> {
         each!(Termination { pool: key(), intent: any::<u64>().prop_map(IntentId), machines: machines() });
     prop_oneof![
         termination.prop_map(BurstCommand::Terminated),
-        (key(), uid(), money(), text()).prop_map(|(pool, uid, hourly, because)| BurstCommand::Request {
-            pool,
-            uid,
-            hourly,
-            because
+        (key(), uid(), money(), text(), any::<u32>()).prop_map(|(pool, uid, hourly, because, more)| {
+            BurstCommand::Request { pool, uid, hourly, because, more }
         }),
         step.prop_map(BurstCommand::Step),
         (key(), option::of(member()), principal())

@@ -1,0 +1,95 @@
+//! The Pod that stands for one ordered Node. It only has to be bound, so its image is never pulled.
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt;
+use muster_model::{GROUP_LABEL, node_keys};
+use muster_proto::federation::pb::NodeOrder;
+use serde_json::{Value, json};
+
+/// The label of placeholders, and of the Nodes that take none. Its value is the member's name.
+pub(super) const ORDERED_BY: &str = "muster.sh/ordered-by";
+pub(super) const DO_NOT_DISRUPT: &str = "karpenter.sh/do-not-disrupt";
+/// The annotations of a Pod for which the Cluster Autoscaler adds no single Node.
+const CONSUMES: &str = "autoscaling.x-k8s.io/consume-provisioning-request";
+const CLASS: &str = "autoscaling.x-k8s.io/provisioning-class-name";
+/// The part of a Node's CPU and memory that a placeholder requests. Machine types double in size, so this excludes
+/// the next smaller one and leaves room for daemons.
+const REQUESTED_PERCENT: u64 = 75;
+
+/// Returns the placeholder for one group of an order. `has_request` says whether a ProvisioningRequest will cover it.
+pub(super) fn manifest(order: &NodeOrder, group: &str, owner: &str, has_request: bool) -> Value {
+    let mut annotations = json!({DO_NOT_DISRUPT: "true"});
+    if has_request {
+        annotations[CONSUMES] = json!(order.groups.first());
+        annotations[CLASS] = json!(order.provisioning_class);
+    }
+    let labels = json!({ORDERED_BY: owner, GROUP_LABEL: group});
+    json!({
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {"name": group, "labels": labels, "annotations": annotations},
+        "spec": spec(order),
+    })
+}
+
+/// Whether a placeholder gives its name to the ProvisioningRequest of its order.
+pub(super) fn owns_request(pod: &Pod) -> bool {
+    pod.annotations().get(CONSUMES) == pod.metadata.name.as_ref()
+}
+
+pub(super) fn has_ended(pod: &Pod) -> bool {
+    matches!(pod.status.as_ref().and_then(|status| status.phase.as_deref()), Some("Failed" | "Succeeded"))
+}
+
+/// Returns the Node that a placeholder occupies.
+pub(super) fn node_of(pod: &Pod) -> Option<&str> {
+    if has_ended(pod) || pod.metadata.deletion_timestamp.is_some() {
+        return None;
+    }
+    pod.spec.as_ref()?.node_name.as_deref()
+}
+
+/// Returns the scheduler's reason why a placeholder has no Node.
+pub(super) fn scheduling_problem(pod: &Pod) -> Option<&str> {
+    let mut conditions = pod.status.as_ref()?.conditions.iter().flatten();
+    conditions.find(|it| it.type_ == "PodScheduled" && it.status == "False")?.message.as_deref()
+}
+
+fn spec(order: &NodeOrder) -> Value {
+    let tolerated = order.tolerated.iter().chain([&order.gpu_resource]);
+    let tolerations: Vec<Value> = tolerated.map(|key| json!({"key": key, "operator": "Exists"})).collect();
+    let limits = json!({
+        &order.gpu_resource: order.gpus.to_string(),
+        "cpu": format!("{}m", order.cpu_milli * REQUESTED_PERCENT / 100),
+        "memory": format!("{}Mi", (order.memory_bytes >> 20) * REQUESTED_PERCENT / 100),
+    });
+    json!({
+        "restartPolicy": "Never",
+        // A bound placeholder frees its Node by itself if the hub falls silent.
+        "activeDeadlineSeconds": order.timeout_seconds.max(1),
+        "automountServiceAccountToken": false,
+        "nodeSelector": order.node_selector,
+        "tolerations": tolerations,
+        "affinity": affinity(),
+        "securityContext": {"runAsNonRoot": true, "runAsUser": 65532, "seccompProfile": {"type": "RuntimeDefault"}},
+        "containers": [{
+            "name": "placeholder",
+            "image": "registry.k8s.io/pause:3.10",
+            "imagePullPolicy": "Never",
+            "resources": {"limits": limits},
+            "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}},
+        }],
+    })
+}
+
+/// Each placeholder needs a Node of its own, which no pool has yet.
+fn affinity() -> Value {
+    let unmarked = [GROUP_LABEL, ORDERED_BY].map(|key| json!({"key": key, "operator": "DoesNotExist"}));
+    let nodes = json!({"nodeSelectorTerms": [{"matchExpressions": unmarked}]});
+    let placeholders = json!({"matchExpressions": [{"key": ORDERED_BY, "operator": "Exists"}]});
+    let apart = json!([{"topologyKey": node_keys::HOSTNAME, "labelSelector": placeholders}]);
+    json!({
+        "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": nodes},
+        "podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": apart},
+    })
+}
