@@ -6,6 +6,7 @@
 //!  ticks    ---------> +-------+ --Start...-> pods
 //! ```
 
+mod clean_up;
 mod crashes;
 mod files;
 mod found;
@@ -59,6 +60,7 @@ use crate::tls::Credentials;
 use crate::traffic::Tunnels;
 
 const NO_HUB: &str = "--hub: no address of the hub is known: give HOST:PORT of its agent ports";
+const STARTING: &str = "it has not reached the hub and its cluster yet; see its log";
 const TICK: Duration = Duration::from_millis(100);
 const TURN_OVER: &str = "the Lease muster-agent was not renewed in time";
 /// Grace period for pods when the agent shuts down.
@@ -83,12 +85,15 @@ async fn work_when_elected(config: AgentConfig, shutdown: CancellationToken) -> 
         Some(address) => Some(metrics.serve(address).await?),
         None => None,
     };
+    metrics.set_obstacle(STARTING);
     let Some(pod) = &config.replica else { return Box::pin(work(config, metrics, shutdown)).await };
     let turn = LeaderElection::open(&config.access, pod).await?;
+    metrics.set_obstacle("");
     let taken = tokio::select! {
         taken = turn.wait() => taken,
         () = shutdown.cancelled() => return Ok(()),
     };
+    metrics.set_obstacle(STARTING);
     let ended = tokio::select! {
         biased;
         () = turn.hold(taken) => return Err(anyhow!("another agent of this member takes over: {TURN_OVER}")),
@@ -162,9 +167,7 @@ async fn work(config: AgentConfig, metrics: Metrics, shutdown: CancellationToken
     tasks.spawn(renewal.run(identity));
     let result = match config.on_shutdown {
         OnShutdown::StopPods => agent.run(inbox, shutdown).await,
-        OnShutdown::LeavePods => {
-            shutdown.run_until_cancelled(agent.run(inbox, CancellationToken::new())).await.unwrap_or(Ok(()))
-        }
+        OnShutdown::LeavePods => agent.run_and_leave_pods(inbox, shutdown).await,
     };
     tasks.shutdown().await;
     result
@@ -294,23 +297,24 @@ impl Agent {
         let mut ending: Option<tokio::time::Instant> = None;
         loop {
             tokio::select! {
-                                        heard = inbox.next() => match heard {
-                                            Heard::FromHub(event) => self.hear(event)?,
-                                            Heard::Here(news) => self.take(news)?,
-                                        },
-                                        _ = tick.tick() => {
-                        self.follow_faults()?;
-                                            self.step(Input::Tick)?;
-                                            self.measure();
-            self.release_crashes()?; self.follow_progress();
-                                            self.offer_replicas();
-                                        }
-                                        () = shutdown.cancelled(), if ending.is_none() => {
-                                            ending = Some(tokio::time::Instant::now());
-                                            let grace_cap_ms = u64::try_from(SHUTDOWN_GRACE.as_millis()).unwrap_or(u64::MAX);
-                                            self.step(Input::Shutdown { grace_cap_ms })?;
-                                        }
-                                    }
+                heard = inbox.next() => match heard {
+                    Heard::FromHub(event) => self.hear(event)?,
+                    Heard::Here(news) => self.take(news)?,
+                },
+                _ = tick.tick() => {
+                    self.follow_faults()?;
+                    self.step(Input::Tick)?;
+                    self.measure();
+                    self.release_crashes()?;
+                    self.follow_progress();
+                    self.offer_replicas();
+                }
+                () = shutdown.cancelled(), if ending.is_none() => {
+                    ending = Some(tokio::time::Instant::now());
+                    let grace_cap_ms = u64::try_from(SHUTDOWN_GRACE.as_millis()).unwrap_or(u64::MAX);
+                    self.step(Input::Shutdown { grace_cap_ms })?;
+                }
+            }
             if ending.is_some_and(|since| self.may_leave(since.elapsed())) {
                 return Ok(());
             }

@@ -15,6 +15,8 @@ pub mod tunnel {
     pub const REPLICA: &str = "x-muster-replica";
     /// The header by which an agent says that the replica has received no byte of the request. Its value is the reason.
     pub const NOT_DELIVERED: &str = "x-muster-not-delivered";
+    /// The value of that header from an agent that is about to exit.
+    pub const LEAVING: &str = "its agent is stopping";
     /// The request header with the caller's `Host`.
     pub const HOST: &str = "x-forwarded-host";
     /// The most requests in flight.

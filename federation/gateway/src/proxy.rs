@@ -143,6 +143,10 @@ impl Proxy {
                 Some(_) => closed(),
                 None => Miss::Unknown(error.into_error().to_string()),
             })?;
+        // A request that crossed the agent's exit could not be repeated.
+        if response.headers().get(tunnel::NOT_DELIVERED).is_some_and(|reason| reason == tunnel::LEAVING) {
+            self.tunnels.close(&replica.member);
+        }
         match response.headers().get(tunnel::NOT_DELIVERED) {
             Some(reason) => Err(Miss::NotDelivered(String::from_utf8_lossy(reason.as_bytes()).into_owned())),
             None => Ok(response),

@@ -77,6 +77,11 @@ impl Tunnels {
         is_usable.then(|| tunnel.sender.clone())
     }
 
+    /// Closes a member's tunnel once its open requests have ended.
+    pub fn close(&self, member: &str) {
+        self.open.write().remove(member);
+    }
+
     /// Takes the hub's authorities. After a change, and once a minute, it drops the tunnels that they do not vouch for.
     pub fn trust(&self, authorities: Vec<String>) {
         let mut trust = self.trust.lock();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use muster_api::gateway::{ReplicaRoute, ServiceRoute};
 use muster_core::State;
 use muster_kubeapi::kinds::{Exposure, job_state, labels, render};
-use muster_model::{Key, Object, Serving, kinds};
+use muster_model::{Key, Object, Serving, SilenceCause, kinds};
 use serde_json::Value;
 
 /// The kind of Services.
@@ -59,12 +59,18 @@ fn selection(state: &State, service: &Object, all: &[Arc<Pod>]) -> Option<Select
     };
     let pods: Vec<Arc<Pod>> = all.iter().filter(is_selected).cloned().collect();
     let mut replicas = Vec::new();
+    let mut unwatched = Vec::new();
     let mut obstacle = None;
     for pod in &pods {
         match route_to(state, pod, target) {
+            Ok(replica) if silence(&pod.object).is_some() => unwatched.push(replica),
             Ok(replica) => replicas.push(replica),
             Err(reason) => obstacle = obstacle.or_else(|| Some(format!("{}: {reason}", pod.object.key.name))),
         }
+    }
+    // An agent inside its cluster reaches Pods without the API server, but cannot tell whether they are still ready.
+    if replicas.is_empty() {
+        replicas = unwatched;
     }
     let reason = match obstacle {
         _ if !replicas.is_empty() => String::new(),
@@ -76,13 +82,18 @@ fn selection(state: &State, service: &Object, all: &[Arc<Pod>]) -> Option<Select
     Some(Selection { key, route: ServiceRoute { id, public: is_public, weights, replicas, reason }, pods })
 }
 
+fn silence(pod: &Object) -> Option<SilenceCause> {
+    Some(pod.attempt()?.silence.as_ref()?.cause)
+}
+
 /// Returns the way to a Pod, or the reason why it gets no requests.
 fn route_to(state: &State, pod: &Pod, target: &Value) -> Result<ReplicaRoute, String> {
     let object = &pod.object;
     let job = object.job().ok_or("it is no job")?;
     let in_state = || format!("its state is {}", job_state(object, job));
     let attempt = object.attempt().ok_or_else(in_state)?;
-    if object.meta.deletion.is_some() || attempt.is_stopping() || attempt.silence.is_some() {
+    let lacks_agent = silence(object).is_some_and(|cause| cause != SilenceCause::ApiServer);
+    if object.meta.deletion.is_some() || attempt.is_stopping() || lacks_agent {
         return Err(in_state());
     }
     if job.pods.ready == 0 {

@@ -1,4 +1,4 @@
-//! HTTP/1.1 connections to pods, through the backend's port forwarding.
+//! HTTP/1.1 connections to pods: direct if the backend allows that, else through its port forwarding.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -14,6 +14,7 @@ use hyper_util::rt::TokioIo;
 use muster_api::gateway::tunnel::HEAD_MAX_BYTES;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::io::{CopyToBytes, SinkWriter, StreamReader};
 use tokio_util::sync::PollSender;
@@ -24,6 +25,8 @@ use crate::backend::{Backend, Exec, ExecInput, ExecOutput, PodId};
 /// so the agent closes first.
 const IDLE_MAX: Duration = Duration::from_secs(1);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+const DIRECT_TIMEOUT: Duration = Duration::from_millis(1_500);
+const DIRECT_AGAIN: Duration = Duration::from_secs(30);
 
 /// A pod and its declared port.
 pub(super) type Address = (PodId, u16);
@@ -32,6 +35,8 @@ pub(super) type Address = (PodId, u16);
 pub(super) struct Connections {
     backend: Arc<dyn Backend>,
     idle: Mutex<BTreeMap<Address, Vec<Idle>>>,
+    /// When a direct dial last failed. A server may listen only on its loopback address, or a policy may keep the agent out.
+    indirect: Mutex<BTreeMap<Address, Instant>>,
 }
 
 struct Idle {
@@ -49,10 +54,11 @@ pub(super) enum Miss {
 
 impl Connections {
     pub(super) fn new(backend: Arc<dyn Backend>) -> Connections {
-        Connections { backend, idle: Mutex::default() }
+        Connections { backend, idle: Mutex::default(), indirect: Mutex::default() }
     }
 
     pub(super) fn close_old(&self) {
+        self.indirect.lock().retain(|_, failed| failed.elapsed() < DIRECT_AGAIN);
         self.idle.lock().retain(|_, idle| {
             idle.retain(|idle| idle.since.elapsed() < IDLE_MAX);
             !idle.is_empty()
@@ -95,15 +101,36 @@ impl Connections {
     }
 
     async fn connect(&self, address: &Address) -> anyhow::Result<SendRequest<Incoming>> {
+        if let Some(stream) = self.dial(address).await {
+            stream.set_nodelay(true)?;
+            return handshake(stream).await;
+        }
         let (pod, port) = address.clone();
         let opened = tokio::time::timeout(CONNECT_TIMEOUT, self.backend.forward(pod, port)).await;
         let exec = opened.map_err(|_| anyhow::anyhow!("its port {port} accepts no connection"))??;
-        let (mut sender, connection) =
-            Builder::new().max_buf_size(HEAD_MAX_BYTES).handshake(TokioIo::new(stream_of(exec))).await?;
-        tokio::spawn(connection);
-        sender.ready().await?;
-        Ok(sender)
+        self.indirect.lock().entry(address.clone()).or_insert_with(Instant::now);
+        handshake(stream_of(exec)).await
     }
+
+    /// Connects to the pod's own address, unless that has failed recently.
+    async fn dial(&self, address: &Address) -> Option<TcpStream> {
+        let (pod, port) = address;
+        if self.indirect.lock().contains_key(address) {
+            return None;
+        }
+        let ip = self.backend.direct_address(pod)?;
+        tokio::time::timeout(DIRECT_TIMEOUT, TcpStream::connect((ip, *port))).await.ok()?.ok()
+    }
+}
+
+async fn handshake(
+    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+) -> anyhow::Result<SendRequest<Incoming>> {
+    let (mut sender, connection) =
+        Builder::new().max_buf_size(HEAD_MAX_BYTES).handshake(TokioIo::new(stream)).await?;
+    tokio::spawn(connection);
+    sender.ready().await?;
+    Ok(sender)
 }
 
 fn stream_of(exec: Exec) -> impl AsyncRead + AsyncWrite + Send + Unpin {

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use muster_api::gateway::tunnel;
 use muster_model::{Epoch, mutant};
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -12,9 +14,17 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use crate::backend::{PodId, Stop, StopReason};
 
-/// The live pods of stored Pods, by attempt. Clones share them.
+/// The agent's manifest allows 10 s more.
+const DRAIN_MAX: Duration = Duration::from_secs(110);
+/// The time for the last bytes and refusals to reach the gateways.
+const LINGER: Duration = Duration::from_secs(1);
+
+/// The live pods of stored Pods. Clones share them.
 #[derive(Clone, Default)]
-pub(crate) struct Replicas(Arc<Mutex<BTreeMap<Epoch, Replica>>>);
+pub(crate) struct Replicas {
+    by_attempt: Arc<Mutex<BTreeMap<Epoch, Replica>>>,
+    is_leaving: Arc<AtomicBool>,
+}
 
 struct Replica {
     pod: PodId,
@@ -25,12 +35,12 @@ struct Replica {
 
 impl Replicas {
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.lock().is_empty()
+        self.by_attempt.lock().is_empty()
     }
 
     /// Replaces the list of live pods, each with its readiness.
     pub(crate) fn set(&self, live: impl Iterator<Item = (Epoch, PodId, bool)>) {
-        let mut all = self.0.lock();
+        let mut all = self.by_attempt.lock();
         let mut earlier = std::mem::take(&mut *all);
         for (epoch, pod, is_ready) in live {
             let known = earlier.remove(&epoch).filter(|known| known.pod == pod);
@@ -41,7 +51,8 @@ impl Replicas {
 
     /// Admits a request, which is in flight until the token is dropped. The error is the reason for a refusal.
     pub(super) fn admit(&self, epoch: Epoch) -> Result<(PodId, TaskTrackerToken), &'static str> {
-        match self.0.lock().get(&epoch) {
+        match self.by_attempt.lock().get(&epoch) {
+            _ if self.is_leaving() => Err(tunnel::LEAVING),
             None => Err("it does not run"),
             Some(replica) if replica.requests.is_closed() => Err("it is stopping"),
             Some(replica) if !replica.is_ready => Err("it is not ready"),
@@ -49,10 +60,31 @@ impl Replicas {
         }
     }
 
+    pub(super) fn is_leaving(&self) -> bool {
+        self.is_leaving.load(Ordering::SeqCst)
+    }
+
+    /// Sends further requests to other members, and waits for the open ones.
+    pub(crate) async fn drain_all(&self) {
+        self.is_leaving.store(true, Ordering::SeqCst);
+        let open: Vec<TaskTracker> =
+            self.by_attempt.lock().values().map(|replica| replica.requests.clone()).collect();
+        if open.is_empty() {
+            return;
+        }
+        for requests in &open {
+            requests.close();
+        }
+        let _still_open =
+            tokio::time::timeout(DRAIN_MAX, futures::future::join_all(open.iter().map(TaskTracker::wait)))
+                .await;
+        tokio::time::sleep(LINGER).await;
+    }
+
     /// Admits no further request. If the stop must wait for open ones, returns that wait, which yields the stop with the rest
     /// of its grace. The pod keeps at least a quarter of the grace, and a fence never waits.
     pub(crate) fn drain(&self, epoch: Epoch, stop: Stop) -> Option<impl Future<Output = Stop> + use<>> {
-        let all = self.0.lock();
+        let all = self.by_attempt.lock();
         let requests = all.get(&epoch)?.requests.clone();
         requests.close();
         let is_fence = stop.reason == StopReason::Fenced && !mutant!(fence_waits_for_requests);

@@ -86,7 +86,7 @@ impl Server {
     async fn keep_tunnel(self, gateway: Gateway, tls: Arc<ClientConfig>) {
         let mut backoff = Backoff::new(std::process::id().into(), FIRST_DELAY, LONGEST_DELAY);
         let mut last_reason = String::new();
-        loop {
+        while !self.replicas.is_leaving() {
             let began = Instant::now();
             let ended = Box::pin(self.clone().serve(&gateway, &tls)).await;
             let reason = ended.map_or_else(|error| format!("{error:#}"), |()| "it was closed".to_owned());

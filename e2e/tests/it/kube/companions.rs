@@ -56,8 +56,11 @@ pub(super) async fn all(world: &World) {
     the_service_is_forwarded(world).await;
 
     kubectl.ok("delete netpol web").await;
-    until_within(PATIENCE, "the policy to go", || async { ours().await.ends_with("Budget").then_some(()) })
-        .await;
+    until_within(PATIENCE, "the Service's policy in its place", || async {
+        (there("get netpol -o jsonpath={.items[*].metadata.name}").await == "muster-service-web")
+            .then_some(())
+    })
+    .await;
     kubectl.ok("delete pod web --timeout=60s").await;
     kubectl.ok_with("apply -f -", pod("reader", "cat /data/index.html")).await;
     kubectl.ok("wait --for=jsonpath={.status.phase}=Succeeded pod/reader --timeout=90s").await;
