@@ -15,7 +15,10 @@ spec:
     metadata: {labels: {app: muster-agent, muster.sh/agent: active}}
     spec:
       serviceAccountName: muster-agent
-      terminationGracePeriodSeconds: 10
+      # Time for the open requests to its replicas.
+      terminationGracePeriodSeconds: 120
+      # The fault `pause` cannot stop process 1.
+      shareProcessNamespace: true
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -39,11 +42,13 @@ spec:
         - {name: MUSTER_CA_PIN, valueFrom: {secretKeyRef: {name: muster-join, key: caPin}}}
         # The token is used once. Later starts use the certificate in the agent's state.
         - {name: MUSTER_JOIN_TOKEN, valueFrom: {secretKeyRef: {name: muster-join, key: token}}}
+        - {name: MUSTER_JOIN_TOKEN_FILE, value: /join/token}
         # Huge pages would waste memory.
         - {name: MIMALLOC_ALLOW_THP, value: "0"}
         ports:
         - {name: fence, containerPort: 7460, protocol: UDP}
         - {name: metrics, containerPort: 9464}
+        readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 2, failureThreshold: 5}
         resources:
           requests: {cpu: 20m, memory: 64Mi}
           limits: {memory: 512Mi}
@@ -56,7 +61,7 @@ spec:
         - {name: state, mountPath: /state}
       volumes:
       - name: join
-        secret: {secretName: muster-join, items: [{key: entry.json, path: entry.json}]}
+        secret: {secretName: muster-join, items: [{key: entry.json, path: entry.json}, {key: token, path: token}]}
   volumeClaimTemplates:
   - metadata: {name: state}
     spec:

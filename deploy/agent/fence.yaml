@@ -7,5 +7,7 @@ kind: Service
 metadata: {name: muster-fence, namespace: muster-system}
 spec:
   selector: {app: muster-agent, muster.sh/agent: active}
+  # An agent without the hub is not ready, and must still answer.
+  publishNotReadyAddresses: true
   ports:
   - {name: fence, port: 7460, protocol: UDP}

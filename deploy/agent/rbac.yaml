@@ -20,7 +20,9 @@ rules:
 - {apiGroups: [resource.k8s.io], resources: [deviceclasses, resourceslices, resourceclaims], verbs: [list, watch]}
 # The API server's metrics show whether Pods can request DRA devices as extended resources.
 - {nonResourceURLs: [/metrics], verbs: [get]}
-# `kubectl cordon` and `drain` at the hub. Without it they are refused there, and everything else works.
+# `muster burst discover`.
+- {apiGroups: [karpenter.sh], resources: [nodepools], verbs: [list]}
+# `kubectl cordon` and `drain` at the hub, and holding an autoscaler's Nodes. Everything else works without it.
 - {apiGroups: [""], resources: [nodes], verbs: [patch]}
 # The uid of kube-system identifies the cluster.
 - {apiGroups: [""], resources: [namespaces], verbs: [get]}
@@ -57,6 +59,12 @@ rules:
 - {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: [get, create, patch, delete]}
 # Copies of the ResourceClaimTemplates that jobs name. Without this rule, such jobs wait.
 - {apiGroups: [resource.k8s.io], resources: [resourceclaimtemplates], verbs: [get, create, patch, delete]}
+# Asking the Cluster Autoscaler for all Nodes of a gang or none.
+- {apiGroups: [autoscaling.x-k8s.io], resources: [provisioningrequests], verbs: [get, list, create]}
+- {apiGroups: [""], resources: [podtemplates], verbs: [create]}
+# `muster cluster remove` deletes the teams' caches, and names the other claims.
+- {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [list]}
+- {apiGroups: [""], resources: [persistentvolumeclaims], resourceNames: [muster-cache], verbs: [delete]}
 # Namespaces of jobs are made where they are missing. Has no effect in a namespace.
 - {apiGroups: [""], resources: [namespaces], verbs: [create]}
 ---

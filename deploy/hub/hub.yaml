@@ -29,6 +29,18 @@ spec:
   ports:
   - {name: raft, port: 7461}
 ---
+# Metrics name all teams and need no token, so Muster's own jobs may not read them.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: muster-hub, namespace: muster-system}
+spec:
+  podSelector: {matchExpressions: [{key: app, operator: In, values: [muster-hub, muster-gateway]}]}
+  ingress:
+  - ports: [{port: 7440}, {port: 7451}, {port: 7461}, {port: 7480}, {port: 7481}]
+  - from:
+    - namespaceSelector: {}
+      podSelector: {matchExpressions: [{key: muster.sh/owner, operator: DoesNotExist}]}
+---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata: {name: muster-hub, namespace: muster-system}
@@ -50,6 +62,8 @@ spec:
       automountServiceAccountToken: false
       # Time for a leader to transfer its leadership.
       terminationGracePeriodSeconds: 10
+      # The fault `pause` cannot stop process 1.
+      shareProcessNamespace: true
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:

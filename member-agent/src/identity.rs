@@ -10,8 +10,11 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 use crate::clock_off::wall_clock;
 use crate::config::{BadFlag, JoinInfo};
 use crate::join::join;
-use crate::state_folder::StateFolder;
+use crate::state_folder::{StateFolder, write_secret};
 use crate::tls::has_pin;
+
+/// The file with the join token that was used last. Such a token opens nothing any more.
+const USED_TOKEN: &str = "used-token";
 
 /// Whether a stored identity is usable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,20 +49,22 @@ pub(crate) async fn identity(
     let (own, info) = match (own, info) {
         (Some(own), Some(info)) => (own, info),
         (Some(own), None) => return Ok(own),
-        (None, Some(info)) => return join(folder, info, member, spec).await,
+        (None, Some(info)) => return join_and_record(folder, info, member, spec).await,
         (None, None) => {
             let folder = folder.path().display();
             let help = format!("run the line that `muster cluster join {member}` prints");
             return Err(BadFlag(format!("--join: {folder} holds no identity yet: {help}")).into());
         }
     };
+    let is_used =
+        std::fs::read_to_string(folder.path().join(USED_TOKEN)).is_ok_and(|used| used == info.token);
     match standing(&own, &info.ca_pin, wall_clock()) {
-        Validity::Good => Ok(own),
-        Validity::Ended => join(folder, info, member, spec).await,
-        Validity::OtherAuthority => {
-            // Either this member missed a CA rotation, or the join command predates one.
+        Validity::Good if is_used => Ok(own),
+        Validity::Ended => join_and_record(folder, info, member, spec).await,
+        Validity::Good | Validity::OtherAuthority => {
+            // The member may have been removed, or have missed a CA rotation. Or else the token is stale.
             let once = JoinInfo { patience: Duration::ZERO, ..info.clone() };
-            join(folder, &once, member, spec).await.or_else(|error| {
+            join_and_record(folder, &once, member, spec).await.or_else(|error| {
                 tracing::warn!(
                     error = format!("{error:#}"),
                     "cannot join again; using the existing identity"
@@ -68,6 +73,17 @@ pub(crate) async fn identity(
             })
         }
     }
+}
+
+async fn join_and_record(
+    folder: &StateFolder,
+    info: &JoinInfo,
+    member: &MemberName,
+    spec: &ClusterSpec,
+) -> anyhow::Result<Identity> {
+    let identity = join(folder, info, member, spec).await?;
+    write_secret(folder.path(), USED_TOKEN, info.token.as_bytes())?;
+    Ok(identity)
 }
 
 fn standing(own: &Identity, ca_pin: &str, now: TimeMs) -> Validity {

@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use axum::Router;
+use axum::http::StatusCode;
 use axum::routing::get;
 use http::header::CONTENT_TYPE;
 use muster_model::{IDLE_PERCENT, UseReport, UseSource};
@@ -38,6 +39,8 @@ pub(crate) struct Metrics {
     sample_seconds: Histogram,
     /// `None` without a current sample.
     gpus: Arc<Mutex<Option<Gpus>>>,
+    /// Why the agent cannot work; empty if it can, or stands by.
+    obstacle: Arc<Mutex<String>>,
 }
 
 /// The sums of one report.
@@ -62,22 +65,33 @@ impl Metrics {
             problems: Counter::default(),
             sample_seconds: Histogram::new(exponential_buckets(0.001, 4.0, 9)),
             gpus: Arc::default(),
+            obstacle: Arc::default(),
         }
     }
 
-    /// Serves `/metrics` until the handle is dropped.
+    /// Serves `/metrics` and `/readyz` until the handle is dropped.
     pub(crate) async fn serve(&self, address: SocketAddr) -> Result<AbortOnDropHandle<()>, BadFlag> {
         let refused = |error| BadFlag(format!("--metrics-address {address}: {error}; choose another"));
         let listener = TcpListener::bind(address).await.map_err(refused)?;
         let metrics = self.clone();
         let page =
             move || std::future::ready(([(CONTENT_TYPE, "text/plain; version=0.0.4")], metrics.text()));
-        let router = Router::new().route("/metrics", get(page));
+        let obstacle = self.obstacle.clone();
+        let readiness = move || {
+            let obstacle = obstacle.lock().clone();
+            let status = if obstacle.is_empty() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+            std::future::ready((status, obstacle))
+        };
+        let router = Router::new().route("/metrics", get(page)).route("/readyz", get(readiness));
         Ok(AbortOnDropHandle::new(tokio::spawn(async move {
             if let Err(error) = axum::serve(listener, router).await {
                 tracing::warn!(%error, "metrics are not served any more");
             }
         })))
+    }
+
+    pub(crate) fn set_obstacle(&self, obstacle: &str) {
+        obstacle.clone_into(&mut self.obstacle.lock());
     }
 
     pub(crate) fn session_opened(&self) {

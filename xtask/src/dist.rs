@@ -54,7 +54,8 @@ pub fn run(workspace: &Workspace, options: Options) -> anyhow::Result<ExitCode> 
     Ok(ExitCode::SUCCESS)
 }
 
-fn build(workspace: &Workspace) -> anyhow::Result<PathBuf> {
+/// Builds the executable that is shipped.
+pub fn build(workspace: &Workspace) -> anyhow::Result<PathBuf> {
     output(&mut workspace.cargo(["build", "--profile", "dist", "--locked", "-p", "muster"]))?;
     Ok(workspace.target()?.join("dist/muster"))
 }

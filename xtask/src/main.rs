@@ -7,6 +7,7 @@ mod check;
 mod commit;
 mod dist;
 mod fix;
+mod image;
 mod mutants;
 mod openapi;
 mod program;
@@ -62,6 +63,8 @@ enum Command {
     Bench(program::Arguments),
     /// Build a tar archive and a Debian package
     Dist(dist::Options),
+    /// Build the OCI image, without Docker
+    Image(image::Options),
     /// Regenerate the table of merge keys from a published Kubernetes OpenAPI document
     Openapi {
         /// The published swagger.json
@@ -94,6 +97,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Test(options) => test::run(&workspace, &options),
         Command::Sim(arguments) => program::run(&workspace, "sim", &arguments),
         Command::Kube(arguments) => program::run(&workspace, "kube", &arguments),
+        Command::Image(options) => image::run(&workspace, options),
         Command::Dist(options) => dist::run(&workspace, options),
         Command::Upgrade(options) => upgrade::run(&workspace, &options),
         Command::Soak(arguments) => program::run(&workspace, "soak", &arguments),

@@ -241,9 +241,13 @@ impl<L: FaultLink> Host<L> {
         let done = match record.kind() {
             Some(kind) if kind.needs_cluster() => self.wires.outage.is_some(),
             Some(FaultKind::Kill) => {
-                // Killing our own process cannot fail, and nothing runs afterwards.
                 let _ = kill(Pid::this(), Signal::SIGKILL);
-                true
+                // The kernel shields the first process of a container from its own signals.
+                std::process::exit(128 + Signal::SIGKILL as i32)
+            }
+            Some(FaultKind::Pause) if std::process::id() == 1 => {
+                tracing::warn!(fault = %id, "not paused: process 1 cannot be stopped; set shareProcessNamespace in its Pod");
+                false
             }
             Some(FaultKind::Pause) => match self.pause(record) {
                 Ok(pause) => self.pauses.insert(Arc::clone(&id), pause).is_none(),

@@ -15,7 +15,8 @@ rbac: {create: true}
 # The namespaces that jobs may use here. They must exist. The agent can create Pods and access Secrets only there. Empty: all.
 namespaces: []
 
-# Number of agents; one is active. Several share a volume, which needs ReadWriteMany storage.
+# Number of agents; one is active. Several share a volume, which needs ReadWriteMany storage. Only a single
+# agent goes on serving requests while the API server is away.
 replicas: 1
 
 # Storage for the agent's state, including the member's identity, and outputs until they are stored.
@@ -39,6 +40,8 @@ serviceAccount: {annotations: {}}
 podAnnotations: {}
 env: []
 imagePullSecrets: []
+# A Secret in muster-system that pulls the image for the helpers in jobs' Pods. Teams can read its copy.
+helperPullSecret: ""
 
 # A ServiceMonitor for the Prometheus Operator, with the labels by which your Prometheus selects it.
 serviceMonitor: {enabled: false, interval: 30s, labels: {}}

@@ -10,6 +10,12 @@ hub: {}
 #  keys: ...           the keys that seal Secrets and the certificate authority; neither can be read without them
 #  authority: ...      the sealed certificate authority
 
+# The gateway for Services. `muster install` writes it; without a kubeconfig there is none.
+gateway: {}
+#  kubeconfig: ...
+#  url: ...            that of your Ingress in front of the Service muster-gateway
+#  tunnelAddress: ...  HOST:PORT of the load balancer muster-tunnels, for members outside of the cluster
+
 # Whether members outside of the cluster reach the replicas: each gets a load balancer of its own.
 membersOutside: false
 # Annotations of these load balancers, for the cloud provider.

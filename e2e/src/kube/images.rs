@@ -39,7 +39,8 @@ pub fn write(folder: &Path) -> io::Result<[PathBuf; 4]> {
     let sleeps = json!({"Entrypoint": ["/bin/sleep", "2147483647"]});
     fs::write(&pause, image("local/pause:1", &layer, &sleeps))?;
     let muster = folder.join("muster.tar");
-    fs::write(&muster, image("local/muster:1", &muster_layer(folder)?, &json!({"Env": ["PATH=/bin"]})))?;
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../packaging/image");
+    run(Command::new(script).arg(muster_exe()).arg(MUSTER).arg(&muster))?;
     Ok([busybox, user, pause, muster])
 }
 
@@ -75,26 +76,6 @@ pub fn import_environment(cluster: &super::Handle, environment: &Path) -> io::Re
     fs::write(archive.path(), image(&tag, &fs::read(archive.path())?, &json!({"Env": ["PATH=/bin"]})))?;
     run(ctr().arg("import").arg(archive.path()))?;
     Ok(name)
-}
-
-/// Builds a layer with the stripped executable under test and its shared libraries.
-fn muster_layer(folder: &Path) -> io::Result<Vec<u8>> {
-    let small = folder.join("muster");
-    run(Command::new("strip").arg("-o").arg(&small).arg(muster_exe()))?;
-    let mut archive = Archive::default();
-    for folder in ["bin/", "lib/", "lib64/", "tmp/", "dev/", "proc/", "sys/", "etc/"] {
-        archive.entry(folder, b'5', "", &[]);
-    }
-    archive.entry("bin/muster", b'0', "", &fs::read(&small)?);
-    let named = run(Command::new("ldd").arg(&small))?;
-    let libraries = named.split_whitespace().filter(|word| word.starts_with('/'));
-    for library in libraries {
-        let own =
-            Path::new(library).parent().map(|folder| format!("{}/", folder.display())).unwrap_or_default();
-        archive.entry(own.trim_start_matches('/'), b'5', "", &[]);
-        archive.entry(library.trim_start_matches('/'), b'0', "", &fs::read(library)?);
-    }
-    Ok(archive.end())
 }
 
 fn run(command: &mut Command) -> io::Result<String> {

@@ -73,3 +73,11 @@ pub struct ReleaseRequest {
     /// Skips the check, and erases the Node's record.
     pub forget: bool,
 }
+
+/// The result of cleaning a member up.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct CleanedMember {
+    /// What stays there, in words.
+    pub leftovers: Vec<String>,
+}

@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::actions::{ActionList, ActionsQuery, ManifestRequest, ManifestReview, TemplateList};
 use crate::audit::{AuditPage, AuditQuery, CheckQuery, ReplicaCheck, Verification};
 use crate::batch::{Batch, BatchAnswers};
-use crate::burst::{DestroyRequest, Destruction, PoolExplanation};
+use crate::burst::{DestroyRequest, Destruction, DiscoveredPools, PoolExplanation};
 use crate::chaos::{Approval, Fault, FaultList, FaultOrder, GameDayPlan, InjectRequest, PlanHashRequest};
 use crate::common::{Binary, Empty, NamespaceQuery, Success, SuccessStatus};
 use crate::cost::{CostQuery, CostReport};
@@ -31,7 +31,7 @@ use crate::jobs::{AttemptQuery, DeclaredLost, Explanation, JobCounts, JobQuery};
 use crate::keys::{Authorities, ReplicaIdentity, RotateAuthority, RotateSecrets, RotationStep, SealingKeys};
 use crate::members::{DrainRequest, JoinToken, JoinTokenRequest, Top};
 use crate::models::{AliasRequest, ModelDetail, ModelList, ModelVersion, RegisterRequest};
-use crate::nodes::{NodeHealth, NodeHealthList, NodeQuery, QuarantineRequest, ReleaseRequest};
+use crate::nodes::{CleanedMember, NodeHealth, NodeHealthList, NodeQuery, QuarantineRequest, ReleaseRequest};
 use crate::openapi::Document;
 use crate::overview::{BudgetList, Overview, SearchQuery, SearchResult};
 use crate::plan::PlacementReview;
@@ -204,6 +204,10 @@ routes! {
     QUARANTINE_NODE: POST "/muster/v1/clusters/{name}/nodes/{node}/quarantine", (), QuarantineRequest => OK NodeHealth;
     /// Ends a Node's quarantine, or asks for the check that ends it.
     RELEASE_NODE: POST "/muster/v1/clusters/{name}/nodes/{node}/release", (), ReleaseRequest => OK NodeHealth;
+    /// Deletes the pods, copies and caches that Muster made on a drained and empty member.
+    CLEAN_MEMBER: POST "/muster/v1/clusters/{name}/clean", (), Empty => OK CleanedMember;
+    /// Describes the NodePools of a member's Karpenter as burst pools.
+    DISCOVER_POOLS: GET "/muster/v1/clusters/{name}/pools", (), () => OK DiscoveredPools;
     /// Refuses a member's certificates from now on.
     REVOKE_MEMBER: POST "/muster/v1/clusters/{name}/revoke", (), Empty => OK SuccessStatus;
     /// Declares that nothing runs on a member any more.

@@ -96,6 +96,12 @@ pub struct AgentArgs {
     /// File that gets the Unix time whenever the hub acknowledges a heartbeat, for watchdogs
     #[arg(long, value_name = "FILE")]
     contact_file: Option<PathBuf>,
+    /// File with the current join token; the agent exits when that changes, so that its next start joins again
+    #[arg(long, value_name = "FILE", env = "MUSTER_JOIN_TOKEN_FILE")]
+    token_file: Option<PathBuf>,
+    /// Docker configuration that pulls the helpers' image; it is copied into the namespaces of jobs
+    #[arg(long, value_name = "FILE")]
+    pull_secret: Option<PathBuf>,
     /// Run in the background
     #[arg(long)]
     detach: bool,
@@ -202,6 +208,9 @@ async fn run_agent(args: AgentArgs) -> anyhow::Result<Exit> {
     if args.farewell {
         cancel.cancel();
     }
+    if let Some((file, token)) = args.token_file.clone().zip(args.token.clone()) {
+        tokio::spawn(stop_for_new_token(file, token, cancel.clone()));
+    }
     tokio::select! {
         ended = serve(&args, cancel) => ended?,
         // Drop the agent without stopping its pods: they keep running under their shims, and the next agent adopts
@@ -209,6 +218,17 @@ async fn run_agent(args: AgentArgs) -> anyhow::Result<Exit> {
         () = parent::parent_gone(args.with_parent) => {}
     }
     Ok(Exit::Done)
+}
+
+/// A changed Secret restarts no Pod.
+async fn stop_for_new_token(file: PathBuf, token: String, cancel: CancellationToken) {
+    loop {
+        tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+        if tokio::fs::read_to_string(&file).await.is_ok_and(|now| now.trim() != token.trim()) {
+            tracing::info!("there is a new join token; stopping, so that the next start uses it");
+            return cancel.cancel();
+        }
+    }
 }
 
 /// Runs the member's agent, or those of a group until one fails.
@@ -295,6 +315,7 @@ fn config(args: &AgentArgs) -> anyhow::Result<AgentConfig> {
         replica: args.replica.clone(),
         extras: PodExtras {
             namespaces: args.namespaces.clone(),
+            pull_secret: args.pull_secret.clone(),
             ..entry.as_ref().map(MemberEntry::extras).transpose()?.unwrap_or_default()
         },
         uid_range: entry.as_ref().and_then(|entry| entry.uid_range),

@@ -7,6 +7,8 @@
 //!
 //! The folder holds the hub's identity. Rerun the command with it to print the same hub with another image or address.
 
+mod gateway;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -18,6 +20,7 @@ use muster_controller::address::Address;
 use rustls_pki_types::ServerName;
 use serde_json::{Value, json};
 
+use self::gateway::{Gateway, GatewayArgs};
 use crate::exit::{Exit, Failure};
 use crate::up::{Identity, keep, lock, private_dir, state_dir, write_by_rename};
 use crate::verbs::kubeconfig::{Person, kubeconfig_of};
@@ -62,6 +65,8 @@ pub struct InstallArgs {
     /// Print values for the Helm chart `deploy/charts/muster-hub` instead of manifests
     #[arg(long)]
     values: bool,
+    #[command(flatten)]
+    gateway: GatewayArgs,
 }
 
 /// Prints the manifests or Helm values, and the path of the kubeconfig.
@@ -94,6 +99,7 @@ pub fn run(args: &InstallArgs) -> anyhow::Result<Exit> {
         replicas,
         has_members_outside: !outside.is_empty(),
         config,
+        gateway: Gateway::new(&args.gateway, &identity, SERVICE, !outside.is_empty())?,
         keys: read(&identity.key_file)?,
         authority: read(&founder.join("authority.sealed"))?,
     };
@@ -201,6 +207,7 @@ struct Hub<'a> {
     has_members_outside: bool,
     config: Value,
     keys: String,
+    gateway: Option<Gateway>,
     authority: String,
 }
 
@@ -226,15 +233,20 @@ impl Hub<'_> {
         let service = |number| OUTSIDE.replace(&format!("{NAME}-0"), &format!("{NAME}-{number}"));
         let documents = [all].into_iter().chain((0..outside).map(service));
         let own = [config, secret].map(|document| format!("{document}\n"));
-        documents.chain(own).collect::<Vec<_>>().join("---\n")
+        let image = format!("image: {}\n", json!(self.image));
+        let gateway = self.gateway.iter().map(|gateway| gateway.manifests().replace(IMAGE, &image));
+        documents.chain(own).chain(gateway).collect::<Vec<_>>().join("---\n")
     }
 
     fn values(&self) -> Result<String, Failure> {
-        let Hub { image, replicas, has_members_outside, config, keys, authority } = self;
+        let Hub { image, replicas, has_members_outside, config, keys, authority, gateway } = self;
         let hub = json!({"config": config, "keys": keys, "authority": authority});
-        to_yaml(
-            &json!({"image": image, "replicas": replicas, "membersOutside": has_members_outside, "hub": hub}),
-        )
+        let mut values =
+            json!({"image": image, "replicas": replicas, "membersOutside": has_members_outside, "hub": hub});
+        if let Some(gateway) = gateway {
+            values["gateway"] = json!(gateway);
+        }
+        to_yaml(&values)
     }
 }
 
@@ -264,6 +276,7 @@ mod tests {
     #[test]
     fn manifests_are_whole_and_keys_are_never_replaced() {
         let mut hub = Hub {
+            gateway: None,
             image: "registry.example/muster:1",
             replicas: 5,
             has_members_outside: false,
@@ -274,17 +287,25 @@ mod tests {
         let read = |hub: &Hub<'_>| serde_saphyr::from_multiple::<Value>(&hub.manifests()).unwrap();
         let documents = read(&hub);
         let kinds: Vec<&str> = documents.iter().filter_map(|document| document["kind"].as_str()).collect();
-        let wanted =
-            ["Namespace", "Service", "Service", "PodDisruptionBudget", "StatefulSet", "ConfigMap", "Secret"];
+        let wanted = [
+            "Namespace",
+            "Service",
+            "Service",
+            "NetworkPolicy",
+            "PodDisruptionBudget",
+            "StatefulSet",
+            "ConfigMap",
+            "Secret",
+        ];
         assert_eq!(kinds, wanted);
-        assert_eq!(documents[4]["spec"]["replicas"], 5);
-        assert_eq!(documents[4]["spec"]["template"]["spec"]["containers"][0]["image"], hub.image);
-        assert_eq!(documents[6]["immutable"], true);
+        assert_eq!(documents[5]["spec"]["replicas"], 5);
+        assert_eq!(documents[5]["spec"]["template"]["spec"]["containers"][0]["image"], hub.image);
+        assert_eq!(documents[7]["immutable"], true);
         hub.has_members_outside = true;
         let documents = read(&hub);
         assert_eq!(documents.len(), wanted.len() + 5);
-        assert_eq!(documents[9]["metadata"]["name"], "muster-hub-4");
-        assert_eq!(documents[9]["spec"]["selector"]["statefulset.kubernetes.io/pod-name"], "muster-hub-4");
+        assert_eq!(documents[10]["metadata"]["name"], "muster-hub-4");
+        assert_eq!(documents[10]["spec"]["selector"]["statefulset.kubernetes.io/pod-name"], "muster-hub-4");
     }
 
     #[test]

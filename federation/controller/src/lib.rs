@@ -48,6 +48,7 @@ pub use identity::pki::ca_pin;
 pub use identity::{authorities, pki, recovery};
 pub use muster_chaos_inject::GuardCommand;
 pub use muster_kubeapi::access;
+pub use muster_kubeapi::access::GATEWAYS;
 pub use muster_kubeapi::kinds::{MLFLOW_SECRET, MLFLOW_URI, parse_duration, parse_time, quantity};
 pub use muster_kubeapi::manifests;
 pub use muster_kubeapi::pod_security::restrict;

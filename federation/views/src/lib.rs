@@ -20,6 +20,7 @@ pub mod listing;
 pub mod models;
 pub mod names;
 pub mod node_health;
+pub mod node_pools;
 pub mod past;
 pub mod plan;
 pub mod pools;

@@ -1,6 +1,8 @@
 //! Discovers the member's location and capacity before the agent starts.
 
-use muster_model::{Added, CapacityChange, ClusterSpec, FileSupport, Incarnation, MemberName};
+use muster_model::{
+    Added, Capabilities, Capability, CapacityChange, ClusterSpec, FileSupport, Incarnation, MemberName,
+};
 
 use crate::backend::Opened;
 use crate::config::AgentConfig;
@@ -41,7 +43,9 @@ pub(super) async fn found(
     let known = capacity(member, incarnation, entry, nodes, &gpus, opened.fence_refusal().await);
     let data_refusal = opened.data_refusal().unwrap_or_default().into();
     let file_support = file_support(opened, data, config);
-    let capabilities = Added(opened.backend().capabilities());
+    // A simulated member reports nothing, so that the backend in its Cluster counts.
+    let own = opened.backend().capabilities();
+    let capabilities = Added(own.with(Capability::CleanUp, own != Capabilities::default()));
     Ok((CapacityChange { data_refusal, file_support, capabilities, ..known }, gpus))
 }
 

@@ -41,6 +41,7 @@ impl Agent {
                 let pod = self.pod_named(&call.request.namespace, &call.request.pod);
                 self.answers.log(*call, pod, self.backend.clone());
             }
+            Event::Nodes(call) if call.request.task.is_some() => self.begin_task(*call)?,
             Event::Nodes(call) => {
                 let own = own_nodes(self.machine.capacity(), &self.gpu_faults);
                 let (NodesCall { request, outbox }, backend) = (*call, self.backend.clone());

@@ -105,6 +105,11 @@ impl Agent {
     pub(super) fn measure(&mut self) {
         let now_ms = now().boot_ms;
         self.measuring.metrics.set_connected(self.outbox.is_some());
+        self.measuring.metrics.set_obstacle(if self.outbox.is_some() {
+            &self.capacity.trouble
+        } else {
+            "it has no session with the hub"
+        });
         if self.measuring.meter.report(now_ms).is_none() {
             self.measuring.metrics.forget_sample();
         }

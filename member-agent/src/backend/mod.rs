@@ -40,6 +40,7 @@ use futures::future::BoxFuture;
 pub use logs::{LogOptions, LogOutput, LogStream};
 use muster_files::live::Folder;
 pub use muster_model::{Capabilities, Capability};
+use muster_proto::federation::pb::{TaskResult, member_task::Task};
 pub use nodes::{NodeList, NodeQuery};
 pub use open::huge_pages;
 pub(crate) use open::{Opened, Opening, open_backend};
@@ -140,6 +141,16 @@ pub trait Backend: Send + Sync {
     /// Connects to a TCP port of a pod. The session's standard input and output carry the bytes.
     fn forward(&self, _pod: PodId, _port: u16) -> BoxFuture<'_, Result<Exec, BackendError>> {
         Box::pin(async { Err(BackendError::NoExec("the pods of this member have no ports".to_owned())) })
+    }
+
+    /// Returns the address of a running pod, if the agent is in the pods' network.
+    fn direct_address(&self, _pod: &PodId) -> Option<std::net::IpAddr> {
+        None
+    }
+
+    /// Does the backend's part of a task of the hub.
+    fn task(&self, _task: Task) -> BoxFuture<'_, anyhow::Result<TaskResult>> {
+        Box::pin(async { Ok(TaskResult::default()) })
     }
 
     /// Delivers new or changed documents to a started pod.

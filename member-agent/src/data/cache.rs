@@ -103,6 +103,21 @@ impl Cache {
         self.save().map_err(|error| format!("this member's disk: {error}"))
     }
 
+    /// Removes all copies. It blocks.
+    pub(crate) fn clear(&self) -> io::Result<()> {
+        let mut trash = Vec::new();
+        {
+            let mut state = self.state.lock();
+            for entry in state.entries.iter().filter(|entry| !self.is_replaced(entry)) {
+                self.discard(entry, &mut trash)?;
+            }
+            state.entries.clear();
+            state.is_saved = false;
+        }
+        trash.iter().try_for_each(|folder| file_tree::remove(folder))?;
+        self.save()
+    }
+
     /// Notes that the files at the item's place are the agent's own. It blocks.
     pub(super) fn publish(&self, item: &Item) -> io::Result<()> {
         {

@@ -201,6 +201,13 @@ fn slot(attempt: &DesiredAttempt, index: Option<u32>, name: &str) -> String {
     attempt.spec.output_slot(&attempt.job.name, index, name)
 }
 
+impl Outputs {
+    /// Whether no outputs of ended pods wait for the store.
+    pub(crate) fn are_all_stored(&self) -> bool {
+        !self.kept.has_files()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use muster_model::TimeMs;

@@ -114,6 +114,11 @@ impl Kept {
         self.root.join(folder_name(pod))
     }
 
+    /// Whether any record has files. Those of lost outputs have none.
+    pub(super) fn has_files(&self) -> bool {
+        self.jobs.lock().values().flat_map(BTreeMap::values).any(|pod| pod.record.bytes.is_some())
+    }
+
     pub(super) fn contains(&self, pod: PodId) -> bool {
         self.jobs.lock().values().any(|pods| pods.contains_key(&pod))
     }

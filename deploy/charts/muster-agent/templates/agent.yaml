@@ -45,6 +45,11 @@
 {{- $_ := set $container "volumeMounts" (append $container.volumeMounts (dict "name" "cache" "mountPath" "/state/datasets")) }}
 {{- end }}
 {{- with .Values.imagePullSecrets }}{{ $_ := set $pod "imagePullSecrets" . }}{{ end }}
+{{- with .Values.helperPullSecret }}
+{{- $_ := set $pod "volumes" (append $pod.volumes (dict "name" "pull" "secret" (dict "secretName" .))) }}
+{{- $_ := set $container "volumeMounts" (append $container.volumeMounts (dict "name" "pull" "mountPath" "/pull" "readOnly" true)) }}
+{{- $_ := set $container "args" (append $container.args "--pull-secret=/pull/.dockerconfigjson") }}
+{{- end }}
 {{- with .Values.podAnnotations }}{{ $_ := set $agent.spec.template.metadata "annotations" . }}{{ end }}
 {{- with .Values.env }}{{ $_ := set $container "env" (concat $container.env .) }}{{ end }}
 {{- with .Values.namespaces }}{{ $_ := set $container "args" (append $container.args (printf "--namespaces=%s" (join "," .))) }}{{ end }}

@@ -18,5 +18,8 @@ async fn answers_about_nodes_keep_their_fields() {
     for verb in ["chaos bad-node sim-001 --for 1s", "chaos hang sim-001 --for 1s", "doctor"] {
         recorder.verb(verb).await;
     }
+    recorder.get("clusters/sim-001/pools").await;
+    recorder.run("cluster drain sim-001").await;
+    recorder.post("clusters/sim-001/clean", &json!({})).await;
     recorder.finish("nodes");
 }

@@ -272,6 +272,8 @@ impl Inside<'_> {
     async fn remove(&self) {
         let own = "statefulset/muster-hub statefulset/muster-agent service/muster service/muster-hub service/muster-hub-0 pdb/muster-hub";
         self.cluster.ok(&format!("delete {own} --ignore-not-found --timeout=50s")).await;
+        let gateway = "deployment/muster-gateway service/muster-gateway service/muster-tunnels secret/muster-gateway netpol/muster-hub";
+        self.cluster.ok(&format!("delete {gateway} --ignore-not-found")).await;
         self.cluster.ok("delete pvc --all --timeout=50s").await;
         self.cluster.ok("delete pv -l of=muster-hub --timeout=50s").await;
         self.cluster

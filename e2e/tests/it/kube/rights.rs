@@ -32,8 +32,10 @@ pub(super) async fn nothing_else_is_allowed(world: &World) {
         leases.coordination.k8s.io create get update
         namespaces create get
         networkpolicies.networking.k8s.io create delete get patch
+        nodepools.karpenter.sh list
         nodes list patch watch
-        persistentvolumeclaims create get patch
+        persistentvolumeclaims create get list patch
+        persistentvolumeclaims delete
         poddisruptionbudgets.policy create delete get list patch
         pods create delete get list patch watch
         pods/attach create get
@@ -41,6 +43,8 @@ pub(super) async fn nothing_else_is_allowed(world: &World) {
         pods/exec create get
         pods/log get
         pods/portforward create get
+        podtemplates create
+        provisioningrequests.autoscaling.x-k8s.io create get list
         resourceclaims.resource.k8s.io list watch
         resourceclaimtemplates.resource.k8s.io create delete get patch
         resourceslices.resource.k8s.io list watch

@@ -88,6 +88,14 @@ impl Identity {
         Arc::clone(&self.shown.lock())
     }
 
+    /// Issues a certificate with the rights of a gateway.
+    pub fn issue_gateway(&self, user: &str) -> anyhow::Result<Issued> {
+        let Source { copies, vault, cluster_id, .. } = &self.source;
+        let set = newest(copies, vault, *cluster_id)?
+            .ok_or_else(|| Failure::state("the hub's authority is gone"))?;
+        Ok(set.issuing()?.issue_user(user, &[muster_controller::GATEWAYS], muster_controller::now())?)
+    }
+
     /// Reloads the hub's authorities and renews the administrator's certificate after half its lifetime. Returns
     /// whether either changed.
     pub fn follow(&self) -> anyhow::Result<bool> {

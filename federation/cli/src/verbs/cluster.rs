@@ -1,4 +1,6 @@
-//! `muster cluster`: joins, cordons, drains, taints and revokes members, or declares them lost.
+//! `muster cluster`: joins, cordons, drains, taints, revokes and removes members, or declares them lost.
+
+mod remove;
 
 use std::time::Duration;
 
@@ -46,6 +48,8 @@ enum ClusterVerb {
     Taint(TaintArgs),
     /// Refuse a member's certificates from now on; it must join again
     Revoke(Members),
+    /// Drain a member, delete what Muster made there, and revoke it; lists what stays
+    Remove(remove::RemoveArgs),
     /// Declare that nothing runs on a member any more, so that its jobs may start elsewhere
     DeclareLost(LostArgs),
 }
@@ -119,6 +123,7 @@ pub async fn run(args: ClusterArgs) -> anyhow::Result<Exit> {
         ClusterVerb::Drain(args) => drain_and_wait(&args).await,
         ClusterVerb::Undrain(args) => drain(&args, DrainChange::End).await,
         ClusterVerb::Taint(args) => taint(&args).await,
+        ClusterVerb::Remove(args) => remove::run(&args).await,
         ClusterVerb::Revoke(members) => revoke(&members).await,
         ClusterVerb::DeclareLost(args) => declare_lost(&args.hub.api()?, &args.name, args.yes).await,
     }

@@ -54,7 +54,7 @@ pub async fn wait(api: &Api, member: &str, timeout: Option<Duration>) -> Result<
 }
 
 /// Lists the jobs with an unfinished attempt on the member.
-async fn jobs_on(api: &Api, member: &str) -> Result<Vec<String>, Failure> {
+pub async fn jobs_on(api: &Api, member: &str) -> Result<Vec<String>, Failure> {
     let fields: Vec<String> = std::iter::once(format!("spec.cluster={member}"))
         .chain(OVER.iter().map(|phase| format!("status.phase!={phase}")))
         .collect();

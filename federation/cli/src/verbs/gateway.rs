@@ -186,14 +186,14 @@ fn read_tls(chain: &Path, key: &Path) -> anyhow::Result<Arc<ServerConfig>> {
     Ok(Arc::new(ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key)?))
 }
 
-fn parse_url(text: &str) -> Result<String, &'static str> {
+pub fn parse_url(text: &str) -> Result<String, &'static str> {
     let is_url = text.parse::<Uri>().is_ok_and(|url| matches!(url.scheme_str(), Some("http" | "https")));
     is_url
         .then(|| text.trim_end_matches('/').to_owned())
         .ok_or("give a URL such as https://models.example.com")
 }
 
-fn parse_address(text: &str) -> Result<String, &'static str> {
+pub fn parse_address(text: &str) -> Result<String, &'static str> {
     let has_port = text.parse::<Authority>().is_ok_and(|address| address.port_u16().is_some());
     has_port.then(|| text.to_owned()).ok_or("give HOST:PORT")
 }

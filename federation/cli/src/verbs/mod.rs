@@ -39,7 +39,7 @@ mod exec;
 pub(crate) mod files;
 mod forward;
 mod gameday;
-mod gateway;
+pub(crate) mod gateway;
 mod get;
 mod gone;
 mod grid;

@@ -6,6 +6,7 @@
 
 mod applied_batches;
 mod archive;
+mod dial_log;
 mod duties;
 mod handle;
 mod machine;

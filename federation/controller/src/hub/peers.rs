@@ -36,6 +36,7 @@ use tonic::{Code, Status, Streaming};
 #[cfg(test)]
 use turmoil::net::TcpStream;
 
+use super::dial_log::DialLog;
 use crate::config::{Address, ControllerConfig, KnownReplicas};
 use crate::identity::certificates::Certificates;
 
@@ -406,8 +407,18 @@ impl Dialler {
     fn lazy_channel(&self, to: ReplicaId) -> Option<Channel> {
         let address = self.set.borrow().get(to.get())?.raft.parse().ok()?;
         let dialler = self.clone();
-        let connector = tower::service_fn(move |_: http::Uri| Box::pin(dialler.clone().connect(to)));
+        let log = DialLog::default();
+        let connector =
+            tower::service_fn(move |_: http::Uri| Box::pin(dialler.clone().connect_or_warn(to, log.clone())));
         Some(endpoint(&address).connect_with_connector_lazy(connector))
+    }
+
+    async fn connect_or_warn(self, to: ReplicaId, log: DialLog) -> io::Result<Connection> {
+        let peer = self.set.borrow().get(to.get()).map(|it| format!("{} at {}", it.name, it.raft));
+        let mut dial = log.begin(peer.unwrap_or_default());
+        let result = self.connect(to).await;
+        dial.end(result.as_ref().err());
+        result
     }
 
     /// Dials both the stored and the configured address. Only the second is right after a whole hub has moved.

@@ -135,8 +135,13 @@ impl HttpConnector for NoRedirects {
 impl HttpService for NoRedirects {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let build = || async {
-            let builder = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none());
-            builder.timeout(REQUEST_TIMEOUT).build().map(HttpClient::new)
+            let builder = || {
+                reqwest::Client::builder()
+                    .redirect(reqwest::redirect::Policy::none())
+                    .timeout(REQUEST_TIMEOUT)
+            };
+            // An image without root certificates can still reach a bucket that speaks plain HTTP.
+            builder().build().or_else(|_| builder().tls_certs_only([]).build()).map(HttpClient::new)
         };
         let client = self.0.get_or_try_init(build).await;
         let client = client.map_err(|error| HttpError::new(HttpErrorKind::Unknown, error))?;

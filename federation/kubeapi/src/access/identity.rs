@@ -2,6 +2,8 @@
 
 /// The group whose members may do everything, without a binding.
 pub const MASTERS: &str = "system:masters";
+/// The group of the gateway that `muster install` makes before any binding can exist.
+pub const GATEWAYS: &str = "system:muster:gateways";
 /// The group of all authenticated users.
 pub const AUTHENTICATED: &str = "system:authenticated";
 /// The user in the kubeconfig of a new hub.

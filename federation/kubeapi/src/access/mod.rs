@@ -26,7 +26,7 @@ pub use credential::{AUDIENCES, BoundObject, Credential, CredentialForm, DISABLE
 pub use default_roles::role_updates;
 pub use freshness::Freshness;
 pub use grants::{Grant, Grants, Visibility};
-pub use identity::{AUTHENTICATED, INITIAL_ADMIN, Identity, MASTERS, audit_name, split_audit_name};
+pub use identity::{AUTHENTICATED, GATEWAYS, INITIAL_ADMIN, Identity, MASTERS, audit_name, split_audit_name};
 pub use oidc::OidcProvider;
 pub use policy::Policy;
 pub use role::{Binding, CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, POLICY_KINDS, ROLE_BINDINGS, ROLES};

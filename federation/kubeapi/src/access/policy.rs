@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::action::Action;
 use super::grants::{Grant, Grants};
-use super::identity::{AUTHENTICATED, Identity, MASTERS};
+use super::identity::{AUTHENTICATED, GATEWAYS, Identity, MASTERS};
 use super::oidc::GROUPS_OMITTED;
 use super::role::{Binding, CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, ROLE_BINDINGS, ROLES, Subject};
 use super::rule::Rule;
@@ -24,7 +24,7 @@ const GRANTORS_MAX: usize = 3;
 type GroupRules = (&'static str, Arc<[Rule]>);
 
 /// The rights that groups have without a binding.
-static BUILT_IN: LazyLock<[GroupRules; 2]> = LazyLock::new(|| {
+static BUILT_IN: LazyLock<[GroupRules; 3]> = LazyLock::new(|| {
     let basic = [
         Rule::new("create", "authorization.k8s.io", "selfsubjectaccessreviews selfsubjectrulesreviews"),
         Rule::new("create", "authentication.k8s.io", "selfsubjectreviews"),
@@ -33,7 +33,11 @@ static BUILT_IN: LazyLock<[GroupRules; 2]> = LazyLock::new(|| {
             "/api /api/* /apis /apis/* /healthz /livez /openapi /openapi/* /readyz /version /version/",
         ),
     ];
-    [(MASTERS, Rule::everything().into()), (AUTHENTICATED, basic.into())]
+    [
+        (MASTERS, Rule::everything().into()),
+        (AUTHENTICATED, basic.into()),
+        (GATEWAYS, [Rule::new("serve", "muster.sh", "gateways")].into()),
+    ]
 });
 
 /// The roles and bindings of a hub. A decision reads only the bindings that name the user or the user's groups.

@@ -9,6 +9,7 @@ use kube::api::Api;
 use muster_files::live::Folder;
 use muster_model::{Capabilities, Capability};
 use muster_model::{Location, PriceClass};
+use muster_proto::federation::pb::{TaskResult, member_task::Task};
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -53,12 +54,16 @@ pub struct PodExtras {
     /// The contents of the files that these variables name, by variable.
     pub site_files: std::collections::BTreeMap<String, bytes::Bytes>,
     pub team_cache: crate::backend::TeamCache,
+    /// The Docker configuration that pulls the helpers' image.
+    pub pull_secret: Option<PathBuf>,
 }
 
 /// Runs pods on a cluster. Clones share everything.
 #[derive(Clone)]
 pub struct KubernetesBackend {
     inner: Arc<Inner>,
+    /// Whether the agent is a Pod of this cluster.
+    is_inside: bool,
 }
 
 impl KubernetesBackend {
@@ -74,7 +79,10 @@ impl KubernetesBackend {
     ) -> Result<KubernetesBackend, ConnectError> {
         let (outage, is_out) = watch::channel(false);
         let calls = Calls { client: renewal::client(access, is_out).await? };
-        KubernetesBackend::over(calls, outage, owner, state, extras)
+        Ok(KubernetesBackend {
+            is_inside: access.is_in_cluster(),
+            ..KubernetesBackend::over(calls, outage, owner, state, extras)?
+        })
     }
 
     /// Opens the backend with a given client, whose calls fail while `outage` is true.
@@ -83,7 +91,7 @@ impl KubernetesBackend {
         outage: watch::Sender<bool>,
         owner: &str,
         state: &Path,
-        PodExtras { fence, dataset_volume, namespaces, team_cache, site_files, .. }: PodExtras,
+        PodExtras { fence, dataset_volume, namespaces, team_cache, site_files, pull_secret, .. }: PodExtras,
     ) -> Result<KubernetesBackend, ConnectError> {
         let marks = Marks::open(state).map_err(ConnectError::State)?;
         let view = Arc::new(View::new(owner));
@@ -121,6 +129,7 @@ impl KubernetesBackend {
             helper_image,
             team_cache,
             site_files,
+            pull_secret,
             calls,
             owner: owner.to_owned(),
             view,
@@ -140,7 +149,7 @@ impl KubernetesBackend {
         });
         let sweeper = sweep(Arc::downgrade(&inner));
         inner.tasks.lock().unwrap_or_else(PoisonError::into_inner).spawn(sweeper);
-        Ok(KubernetesBackend { inner })
+        Ok(KubernetesBackend { inner, is_inside: false })
     }
 
     /// The uid that stands for the cluster.
@@ -207,6 +216,10 @@ impl KubernetesBackend {
         self.inner.view.exporters()
     }
 
+    pub(crate) async fn has_autoscaler(&self) -> bool {
+        self.inner.calls.has_autoscaler().await
+    }
+
     pub(crate) fn client(&self) -> kube::Client {
         self.inner.calls.client.clone()
     }
@@ -220,6 +233,7 @@ impl Backend for KubernetesBackend {
     fn capabilities(&self) -> Capabilities {
         muster_model::Backend::Kubernetes
             .capabilities()
+            .with(Capability::NodeOrders, true)
             .with(Capability::Files, self.files_refusal().is_none())
             .with(Capability::DirectFiles, self.files_refusal().is_none())
             .with(Capability::LiveOutputs, self.files_refusal().is_none())
@@ -283,6 +297,19 @@ impl Backend for KubernetesBackend {
 
     fn forward(&self, pod: PodId, port: u16) -> BoxFuture<'_, Result<Exec, BackendError>> {
         self.inner.forward(pod, port).boxed()
+    }
+
+    fn direct_address(&self, pod: &PodId) -> Option<std::net::IpAddr> {
+        let seen = self.inner.view.pod(pod)?;
+        // The address of a Pod that has ended may already be another's.
+        if !self.is_inside || matches!(seen.state, crate::backend::PodState::Ended(_)) {
+            return None;
+        }
+        seen.address?.parse().ok()
+    }
+
+    fn task(&self, task: Task) -> BoxFuture<'_, anyhow::Result<TaskResult>> {
+        self.inner.run_task(task).boxed()
     }
 
     fn documents(&self, pod: PodId, documents: Documents) -> BoxFuture<'_, Result<(), BackendError>> {

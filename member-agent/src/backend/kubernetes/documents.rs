@@ -187,6 +187,15 @@ impl ClusterDocuments {
         }
     }
 
+    /// Deletes all our objects, and returns those that stay.
+    pub(super) async fn collect_all(&self) -> BTreeSet<ObjectName> {
+        self.pod_went();
+        self.collect(BTreeSet::new).await;
+        // The sweeper may have taken this round.
+        let _turn = self.turn.lock().await;
+        self.lock().clone()
+    }
+
     /// Writes an object by server-side apply, which preserves fields that others set.
     async fn put<K: Document>(&self, name: &ObjectName, content: Value) -> Result<(), BackendError> {
         let api = api::<K>(&self.calls.client, name);

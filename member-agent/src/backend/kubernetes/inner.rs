@@ -42,6 +42,7 @@ pub(super) struct Inner {
     pub(super) site_files: std::collections::BTreeMap<String, bytes::Bytes>,
     /// The image of the helpers that copy files.
     pub(super) helper_image: Option<String>,
+    pub(super) pull_secret: Option<std::path::PathBuf>,
     pub(super) doorbell: contact::Doorbell,
     /// Pods that were recently cleared for a move. The lock serializes the checks, of which a drain runs one per attempt.
     pub(super) cleared: tokio::sync::Mutex<Vec<(std::time::Instant, k8s_openapi::api::core::v1::Pod)>>,
@@ -180,6 +181,8 @@ impl Inner {
     pub(super) async fn take_documents(&self, id: &PodId, documents: &Documents) -> Result<(), BackendError> {
         let Some(seen) = self.view.pod(id) else { return Err(self.not_in_view(id)) };
         let namespace = &seen.identity.namespace;
+        let documents = &mut documents.clone();
+        super::service_policy::add(documents);
         let mut named: BTreeSet<ObjectName> =
             seen.documents.iter().filter(|name| !name.is_restriction()).cloned().collect();
         named.extend(objects(namespace, documents));

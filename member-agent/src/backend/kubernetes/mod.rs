@@ -11,6 +11,8 @@
 //! finalizer keeps the object or its owner Job counts its success. A pod has ended by the kubelet's word, when it was never bound
 //! to a Node, or a grace period after its Node or its object went away.
 
+mod arrivals;
+mod autoscaler;
 mod backend;
 mod budgets;
 mod calls;
@@ -62,11 +64,15 @@ mod outage;
 mod owner_job;
 mod ownership;
 mod place;
+mod placeholder_pod;
+mod placeholders;
 mod pod_streams;
 mod priority;
+mod pull_secret;
 mod reader;
 mod renewal;
 mod requests;
+mod service_policy;
 mod signals;
 mod site_files;
 mod start;
@@ -76,6 +82,7 @@ mod status;
 #[cfg(test)]
 mod status_tests;
 mod sweeper;
+mod tasks;
 mod template_fields;
 mod terminated;
 mod timers;

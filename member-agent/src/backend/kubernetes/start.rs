@@ -21,8 +21,8 @@ use super::labels::POD;
 use super::manifest::{Fence, drop_product_selectors, intact, late_labels, manifest};
 use super::marks::Mark;
 use super::priority::{create_with_known_class, missing_class};
-use super::site_files;
 use super::status::Seen;
+use super::{pull_secret, service_policy, site_files};
 use crate::backend::error::check_pod_security;
 use crate::backend::{BackendError, Documents, PodId, PodSpec, Started, team_cache};
 use crate::fence::Terms;
@@ -53,6 +53,12 @@ impl Inner {
         }
         let mut started = Started { warnings: Box::pin(self.give_cache(&mut pod)).await? };
         site_files::mount(&mut pod, &self.site_files)?;
+        if let Some(file) = &self.pull_secret {
+            pull_secret::add(&mut pod, file, &self.calls).await?;
+        }
+        if service_policy::add(&mut pod.documents) && !self.view.has_other_pod(service_policy::is_enforcer) {
+            started.warnings.push(service_policy::NOT_ENFORCED.to_owned());
+        }
         let fence = self.fence(&mut pod)?;
         let copies = copies(&pod, self.dataset_volume.as_ref());
         let manifests = self.manifests(&pod, fence.as_ref(), &copies).await?;

@@ -273,6 +273,11 @@ impl View {
         self.lock().own.values().cloned().collect()
     }
 
+    /// Whether another owner's Pod matches, by `NAMESPACE/NAME`.
+    pub(super) fn has_other_pod(&self, matches: fn(&str) -> bool) -> bool {
+        self.lock().others.keys().any(|key| matches(key))
+    }
+
     /// The GPU exporters that run on the cluster.
     pub(super) fn exporters(&self) -> Vec<Exporter> {
         self.lock().others.values().filter_map(|taken| taken.exporter.as_deref().cloned()).collect()

@@ -16,6 +16,7 @@ pub mod gpu_use;
 pub mod history;
 pub mod idle;
 pub mod job_names;
+mod member_tasks;
 pub mod models;
 pub mod needs;
 pub mod node_health;

@@ -54,6 +54,8 @@ pub fn of(verb: &Verb) -> Need {
         Verb::Quotas => Action::new("list", CLUSTER_QUEUE),
         Verb::Backup => Action::new("create", "backups.muster.sh"),
         Verb::JoinToken => Action::new("join", CLUSTER),
+        Verb::Clean(name) => Action::new("delete", CLUSTER).named(name),
+        Verb::DiscoverPools(_) => Action::new("create", muster_model::kinds::BURST_POOL),
         Verb::Revoke(name) => Action::new("revoke", CLUSTER).named(name),
         Verb::DeclareLost(name) => Action::new("declare-lost", CLUSTER).named(name),
         // It frees a member's GPUs while pods may still use them, so the job's owner cannot decide it.

@@ -23,8 +23,8 @@ use super::node_health::{self, NodeVerb};
 use super::replica_set::{self, SetVerb};
 use super::replicas::{all_replicas, own_replica};
 use super::{
-    audit, backups, burst, datasets, declare_lost, event_history, fleet, gateways, history, plans, queues,
-    sealing, upgrades,
+    audit, backups, burst, datasets, declare_lost, event_history, fleet, gateways, history, member_tasks,
+    plans, queues, sealing, upgrades,
 };
 use crate::api::http::call::{Call, parsed};
 use crate::api::http::respond::{self, Answered};
@@ -89,6 +89,10 @@ pub enum Verb {
     BurstResume(String),
     /// Refuse a member's certificates.
     Revoke(String),
+    /// Delete what Muster made on a member.
+    Clean(String),
+    /// Describe a member's NodePools.
+    DiscoverPools(String),
     /// Declare a member's attempts dead.
     DeclareLost(String),
     /// Declare one job's attempt dead.
@@ -172,6 +176,8 @@ pub fn route(method: &Method, path: &str) -> Option<Result<Verb, Status>> {
         ["muster", "v1", "burstpools", name, "why"] => (Verb::BurstWhy(own(name)), Method::GET),
         ["muster", "v1", "burstpools", name, "destroy"] => (Verb::BurstDestroy(own(name)), Method::POST),
         ["muster", "v1", "burstpools", name, "resume"] => (Verb::BurstResume(own(name)), Method::POST),
+        ["muster", "v1", "clusters", name, "clean"] => (Verb::Clean(own(name)), Method::POST),
+        ["muster", "v1", "clusters", name, "pools"] => (Verb::DiscoverPools(own(name)), Method::GET),
         ["muster", "v1", "clusters", name, "revoke"] => (Verb::Revoke(own(name)), Method::POST),
         ["muster", "v1", "clusters", name, "declare-lost"] => (Verb::DeclareLost(own(name)), Method::POST),
         ["muster", "v1", "gateways", name, "report"] => (Verb::GatewayReport(own(name)), Method::POST),
@@ -250,6 +256,10 @@ pub async fn answer(call: &Call, verb: Verb, body: Bytes) -> Answered {
         Verb::Idle(verb) => Box::pin(idle::answer(call, verb, &body)).await,
         Verb::Console(verb) => Box::pin(console::answer(call, verb, &body)).await,
         Verb::Session(verb) => Box::pin(sessions::answer(call, verb, &body)).await,
+        Verb::Clean(name) => Box::pin(member_tasks::clean(call, MemberName::new(name), &body)).await,
+        Verb::DiscoverPools(name) => {
+            Box::pin(member_tasks::discover(call, MemberName::new(name), &body)).await
+        }
         Verb::Revoke(name) => revoke(call, MemberName::new(name)).await,
         Verb::DeclareLost(name) => declare_lost::declare_member(call, MemberName::new(name)).await,
         Verb::DeclareJobLost(namespace, name) => declare_lost::declare_job(call, &namespace, &name).await,

@@ -17,7 +17,7 @@ use crate::backend::{DocumentKind, PodDocument, PodSpec, TeamCache, team_cache};
 use crate::file_tree;
 
 /// The name of the claim, and of its volume in a Pod.
-const NAME: &str = "muster-cache";
+pub(in super::super) const NAME: &str = "muster-cache";
 const PROGRAM_PATH: &str = "/muster/cache";
 const KEEPER_PATH: &str = "/muster-cache";
 /// The keeper's variable with the size of the claim. Some classes do not enforce it.
