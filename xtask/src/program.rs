@@ -48,6 +48,9 @@ pub fn run(workspace: &Workspace, name: &str, arguments: &Arguments) -> anyhow::
     let executable = built(build, name)?;
     let clusters: &[&str] = match arguments.arguments.first().and_then(|first| first.to_str()) {
         Some("kube") if name == "bench" => &["--peers", "--clusters", "3"],
+        Some("serving") if arguments.arguments.iter().any(|it| it == "--kube") => {
+            &["--no-add-ons", "--clusters", "1"]
+        }
         Some("checkpoint") if name == "bench" => &["--no-add-ons", "--clusters", "1"],
         _ => &[],
     };

@@ -34,12 +34,12 @@ pub const BUILD: &str = "build";
 /// The stages of `--quick`.
 pub const QUICK: [&str; 3] = ["tidy", BUILD, "unit"];
 /// The stages that only `--full` runs. Suites with large outside programs belong here.
-pub const FULL_ONLY: [&str; 7] =
-    ["add-ons", "kube-1", "kube-2", "manual", "training", "workbench", "mutants"];
+pub const FULL_ONLY: [&str; 8] =
+    ["add-ons", "kube-1", "kube-2", "manual", "training", "workbench", "production", "mutants"];
 
 /// Each stage with those that it follows, its niceness, its budget and its command.
 #[rustfmt::skip]
-pub static STAGES: [Stage; 24] = [
+pub static STAGES: [Stage; 25] = [
     stage("tidy",       &[],                      0,  2, "xtask tidy"),
     stage(BUILD,        &[],                      0, 18, "xtask build"),
     stage("tools",      &[],                      5, 20, TOOLS),
@@ -53,6 +53,7 @@ pub static STAGES: [Stage; 24] = [
     stage("manual",     &["kube-2"],              0,  4, "kube -- nextest --profile manual"),
     stage("training",   &["manual"],              0, 25, "kube --no-add-ons --clusters 1 -- nextest --profile training"),
     stage("workbench",  &["bench", "add-ons"],    0, 15, "kube --no-add-ons --clusters 1 -- nextest --profile workbench"),
+    stage("production", &["workbench"],           0, 15, "kube --no-add-ons -- nextest --profile production"),
     stage("bench",       &["e2e", "kube-1"],       0,  2, "bench all --smoke"),
     stage("scripts",    &[BUILD],                15,  5, "xtask scripts"),
     stage("console",    &[],                      5,  5, "federation/console/run check"),
@@ -71,8 +72,7 @@ const TOOLS: &str = "e2e/kube/build --cache kubectl-1.34 kubectl-1.32 helm moto 
 /// Installs the parts of real clusters.
 const KUBERNETES: &str = "e2e/kube/build --cache kube-apiserver kube-controller-manager kube-scheduler kubelet etcd coredns dra-driver";
 /// Installs the controllers that tests compare with, Ray and PyTorch.
-const ADD_ONS: &str =
-    "e2e/kube/build --cache jobset trainer training-operator lws kuberay kueue ray training workbench";
+const ADD_ONS: &str = "e2e/kube/build --cache jobset trainer training-operator lws kuberay kueue kwok karpenter ray training workbench";
 
 const fn stage(
     name: &'static str,

@@ -35,6 +35,9 @@ struct Arguments {
     /// A few operations of each kind, to see that it works; without peers unless --kube-root is given
     #[arg(long)]
     smoke: bool,
+    /// With `serving`: measure a member that is a real cluster
+    #[arg(long)]
+    kube: bool,
     /// Folder with philly.csv and openb_pod_list_default.csv (`quota`), v100_9zones_2023_avail_price.csv (`spot`),
     /// fault_trace.json (`faults`), or genai_pod_gpu_duty_cycle.tar.gz (`idle`)
     #[arg(long, value_name = "DIR")]
@@ -243,6 +246,7 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
     let mut context =
         Context::new(arguments.runs, arguments.smoke, arguments.case, arguments.kube_root.clone())?;
     context.data.clone_from(&arguments.data);
+    context.on_cluster = arguments.kube;
     let reports = match &arguments.against {
         Some(other) => compare(arguments, other)?,
         None => {

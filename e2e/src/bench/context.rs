@@ -15,6 +15,8 @@ pub struct Context {
     pub runs: u32,
     /// Run a minimal workload, only to check that the benchmark works.
     pub smoke: bool,
+    /// Measure a member that is a real cluster.
+    pub on_cluster: bool,
     /// The folder of traces.
     pub data: Option<PathBuf>,
     case: Option<Case>,
@@ -48,7 +50,15 @@ impl Context {
         kube_root: Option<PathBuf>,
     ) -> anyhow::Result<Context> {
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-        Ok(Context { runs: if smoke { 1 } else { runs }, smoke, data: None, case, kube_root, runtime })
+        Ok(Context {
+            runs: if smoke { 1 } else { runs },
+            smoke,
+            data: None,
+            on_cluster: false,
+            case,
+            kube_root,
+            runtime,
+        })
     }
 
     /// Whether a case is to be measured.

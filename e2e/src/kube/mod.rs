@@ -30,6 +30,7 @@ mod plan;
 mod pod_route;
 mod program;
 pub mod ray;
+pub mod session;
 mod spare;
 mod state;
 pub mod trainer;

@@ -119,8 +119,11 @@ pub async fn serve() -> anyhow::Result<()> {
         )
         .route("/break", any(break_connection))
         .route("/broken", any(|| async { BROKEN.load(Ordering::Relaxed).to_string() }));
-    let listener =
-        tokio::net::TcpListener::bind(("127.0.0.1", std::env::var("PORT")?.parse::<u16>()?)).await?;
+    let listener = tokio::net::TcpListener::bind((
+        std::env::var("POD_IP").unwrap_or("127.0.0.1".to_owned()),
+        std::env::var("PORT")?.parse::<u16>()?,
+    ))
+    .await?;
     Ok(axum::serve(listener.tap_io(|stream| drop(stream.set_nodelay(true))), router).await?)
 }
 

@@ -35,6 +35,7 @@ mod names;
 mod nodes;
 mod notices;
 mod pod_security;
+mod production;
 mod rights;
 mod second_node;
 mod told;

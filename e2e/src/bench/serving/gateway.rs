@@ -15,7 +15,7 @@ use crate::local::web::{self, Caller};
 use crate::local::{Federation, Options};
 
 const HAPROXY: &str = "/usr/sbin/haproxy";
-const CALLERS: usize = 32;
+pub(super) const CALLERS: usize = 32;
 const MANY: &str = "32 callers";
 const ONE: &str = "1 caller";
 const RATE: &str = "requests";
@@ -73,7 +73,7 @@ async fn run(subjects: &[(Role, Caller)], time: Duration) -> anyhow::Result<Vec<
     Ok(samples)
 }
 
-async fn latencies_ms(caller: &Caller, time: Duration) -> anyhow::Result<Vec<f64>> {
+pub(super) async fn latencies_ms(caller: &Caller, time: Duration) -> anyhow::Result<Vec<f64>> {
     let began = Instant::now();
     let mut latencies = Vec::new();
     while began.elapsed() < time {
