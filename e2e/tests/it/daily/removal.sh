@@ -9,7 +9,8 @@ mkdir -p project "$state/datasets/$TEAM/mine/v1"
 echo 'a trade secret' >project/code
 echo 'the only copy' >"$state/datasets/$TEAM/mine/v1/part"
 muster run --workdir project -- cat code
-muster run --name long --workdir project --detach -- sleep 600
+# No agent will be left to stop it, so it ends with the session's folder.
+muster run --name long --workdir project --detach -- sh -c "while test -d $PWD; do sleep 0.2; done"
 grep -rq 'trade secret' "$state"
 
 prints 'removed.*mine/v1, which Muster did not put there' muster cluster remove old --yes
