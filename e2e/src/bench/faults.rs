@@ -1,4 +1,4 @@
-//! `faults`: what the records of Nodes gain and cost. The peer is the same hub without records.
+//! `faults`: measures the benefit and the cost of fault records. The peer is the same hub without records.
 //!
 //! The trace is `stepfun-ai/InfiniteHBD-Trace` (Apache-2.0): 584 faults of 400 servers in 348 days. Each day a new gang takes
 //! 256 Nodes. The ranking has no constant to choose; the first half fills the records, and the second is reported.

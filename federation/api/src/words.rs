@@ -130,7 +130,7 @@ words! {
     NodeStatus {
         Ready: "Ready", Cordoned: "Cordoned", NotReady: "NotReady", SpotNotice: "SpotNotice", Quarantined: "Quarantined",
     }
-    /// What a Node's record says. A Node is suspect from a fault until it passes a check or is released.
+    /// The health of a Node. A Node is suspect from a fault until it passes a check or is released.
     Health { Healthy: "Healthy", Suspect: "Suspect", Quarantined: "Quarantined" }
     /// The source of evidence against a Node.
     Evidence {

@@ -1,4 +1,4 @@
-//! Derives what the hub wants of each member's autoscaler, and the steps that follow from the answer (decision 0131).
+//! Derives the orders for each member's autoscaler, and the steps that follow from its answers (decision 0131).
 
 use std::collections::BTreeMap;
 

@@ -32,7 +32,7 @@ pub struct CudaVersion(pub u32);
 pub struct NodeSignal {
     /// The Node's position.
     pub node: u32,
-    /// One sentence.
+    /// The evidence in one sentence, such as an XID or a condition.
     pub message: Arc<str>,
     /// When it was first seen, by the member's clock.
     pub since: TimeMs,

@@ -1,4 +1,4 @@
-//! The failures that a member reports for an attempt, and what a job remembers of them (decisions 0128 and 0129).
+//! The failures that a member reports for an attempt, and the job's record of them (decisions 0128 and 0129).
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ pub struct AttemptFaults {
 /// One failure that a Node may have caused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct PodFault {
-    /// What happened.
+    /// The kind of failure.
     pub kind: PodFaultKind,
     /// The position of the Node under suspicion, if there is one.
     pub node: Option<u32>,
@@ -60,7 +60,7 @@ pub struct RankState {
 pub struct FaultCounts {
     /// The hardware faults that cost no retry.
     pub hardware: u32,
-    /// The hangs.
+    /// The attempts that were stopped for lack of progress.
     pub hangs: u32,
 }
 

@@ -3,6 +3,7 @@
 use clap::{Args, Subcommand};
 use muster_api::nodes::{NodeFault, NodeHealth, NodeQuery, QuarantineRequest, ReleaseRequest};
 use muster_api::routes;
+use muster_api::words::Health;
 use muster_model::TimeMs;
 
 use super::age;
@@ -185,9 +186,11 @@ fn fault_row(fault: &NodeFault) -> Vec<String> {
 }
 
 fn released(node: &NodeHealth) -> String {
-    let outcome = match node.check.as_ref().filter(|_| node.health != muster_api::words::Health::Healthy) {
-        Some(check) => format!("is released once it passes its health check, which {}", harmless(check)),
-        None => "is released".to_owned(),
+    let outcome = match &node.check {
+        Some(check) if node.health != Health::Healthy => {
+            format!("is released once it passes its health check, which {}", harmless(check))
+        }
+        _ => "is released".to_owned(),
     };
     let caveat = if node.closed {
         "; its cluster still keeps pods away, and `kubectl describe node` says why"

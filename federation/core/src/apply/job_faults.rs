@@ -15,11 +15,15 @@ const STREAK: u32 = 3;
 impl Step<'_> {
     /// Records the failures that are new in a report on a job or share.
     pub(super) fn take_faults(&mut self, holder: &Object, reported: &AttemptFaults) {
-        let Some(attempt) = holder.attempt().filter(|_| *holder.key.namespace != *CHECK_NAMESPACE) else {
+        if *holder.key.namespace == *CHECK_NAMESPACE {
             return;
-        };
+        }
+        let Some(attempt) = holder.attempt() else { return };
         let new = reported.after(attempt.recorded_faults);
-        let Some(job) = self.state.load(&holder.job_key()).filter(|_| !new.is_empty()) else { return };
+        if new.is_empty() {
+            return;
+        }
+        let Some(job) = self.state.load(&holder.job_key()) else { return };
         let mut faults = job.job().and_then(|job| job.faults.as_deref()).cloned().unwrap_or_default();
         for fault in new {
             faults.counts.hardware += u32::from(fault.kind == PodFaultKind::Hardware);
@@ -88,15 +92,18 @@ impl Step<'_> {
         }
     }
 
-    /// Takes what a job's end proves about a Node, if the job has just finished.
+    /// Takes the result of a finished health check, or blames the Node of a successful job's first crash.
     pub(super) fn learn_from_end(&mut self, object: &Object) {
         let Some(job) = object.job() else { return };
         let JobPhase::Finished(finish) = &job.phase else { return };
         if *object.key.namespace == *CHECK_NAMESPACE {
             return self.take_check(&object.key, finish);
         }
+        if finish.failure.is_some() {
+            return;
+        }
         let first = job.faults.as_ref().and_then(|faults| faults.first_crash.as_ref());
-        let Some(NodeName { member, node }) = first.filter(|_| finish.failure.is_none()) else { return };
+        let Some(NodeName { member, node }) = first else { return };
         let record = self.status_of(member).and_then(|status| status.health.get(node));
         let Some(mut record) = record.filter(|it| it.failed_jobs.contains(&object.meta.uid)).cloned() else {
             return;

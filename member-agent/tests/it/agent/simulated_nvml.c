@@ -244,6 +244,7 @@ int nvmlEventSetWait_v2(struct event_set *set, struct event *event, unsigned tim
     if (has_one) set->offset = ftell(file);
     if (file) fclose(file);
     if (!has_one) {
+        // The real call blocks for its timeout too.
         usleep(timeout_ms * 1000);
         return TIMEOUT;
     }
