@@ -41,7 +41,7 @@ pub struct Backlog {
 #[derive(Default)]
 pub struct Copies {
     findings: BTreeMap<PackKey, Finding>,
-    /// Complete trees of which a pack has since been found damaged or missing.
+    /// Trees of which a pack was found damaged or missing, and which were not fetched since.
     doubted: BTreeSet<PackKey>,
     verification: Option<Verification>,
 }
@@ -103,7 +103,8 @@ impl Copies {
 
     /// Whether a pack of this tree was found damaged or missing, and has not been replaced.
     pub fn is_suspect(&self, root: &PackKey) -> bool {
-        self.findings.contains_key(root) && !self.is_complete(root)
+        let has_failed = self.findings.get(root).is_some_and(|finding| *finding != Finding::Complete);
+        has_failed || self.doubted.contains(root)
     }
 
     /// Returns the trees whose last fetch failed.

@@ -44,8 +44,10 @@ pub async fn keep_fetching(store: &Store) {
 }
 
 async fn round(store: &Store, removal: Option<Removal>) {
+    // The roots are read last, so that they include the tree of every suspect pack.
+    let suspects = std::mem::take(&mut *store.suspects.lock());
     let roots = roots(&store.hub.stale());
-    doubt_trees_of_suspects(store, &roots).await;
+    doubt_trees_of(store, &suspects, &roots).await;
     let due = store.copies.lock().due(&roots, removal);
     for root in due {
         let result = fetch(store, &root).await;
@@ -56,8 +58,7 @@ async fn round(store: &Store, removal: Option<Removal>) {
     }
 }
 
-async fn doubt_trees_of_suspects(store: &Store, roots: &BTreeSet<PackKey>) {
-    let suspects = std::mem::take(&mut *store.suspects.lock());
+async fn doubt_trees_of(store: &Store, suspects: &BTreeSet<PackKey>, roots: &BTreeSet<PackKey>) {
     let namespaces: BTreeSet<&str> = suspects.iter().map(|pack| &*pack.namespace).collect();
     for root in roots.iter().filter(|root| namespaces.contains(&*root.namespace)) {
         let is_affected = match store.index(root).await {

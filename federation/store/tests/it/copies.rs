@@ -41,3 +41,16 @@ fn only_a_tree_that_is_certainly_lost_does_not_hold_up_a_change() {
         assert_eq!(copies.failures().count(), 0, "a removed tree is forgotten");
     }
 }
+
+#[test]
+fn a_doubt_counts_before_the_first_fetch() {
+    let mut copies = Copies::default();
+    assert!(!copies.is_suspect(&key(1)));
+
+    copies.doubt(&key(1));
+    assert_eq!(copies.due(&BTreeSet::from([key(1)]), None), [key(1)]);
+    assert!(copies.is_suspect(&key(1)));
+
+    copies.record(&key(1), Finding::Complete);
+    assert!(!copies.is_suspect(&key(1)));
+}
