@@ -62,6 +62,7 @@ struct Compiler {
     names: Vec<String>,
     depth: usize,
     loops: usize,
+    allows_decimals: bool,
 }
 
 /// Compiles an expression that may use `names`. A variable's name is `variables.NAME`.
@@ -69,6 +70,18 @@ struct Compiler {
 /// # Errors
 /// The reason, for the author of the expression.
 pub fn compile(text: &str, names: &[String]) -> Result<Node, String> {
+    compile_as(text, names, false)
+}
+
+/// Like [`compile`], and also takes numbers with a fraction, which can be compared.
+///
+/// # Errors
+/// The reason, for the author of the expression.
+pub fn compile_with_decimals(text: &str, names: &[String]) -> Result<Node, String> {
+    compile_as(text, names, true)
+}
+
+fn compile_as(text: &str, names: &[String], allows_decimals: bool) -> Result<Node, String> {
     if text.len() > EXPRESSION_MAX_BYTES {
         return Err(format!("it has more than {EXPRESSION_MAX_BYTES} bytes; move parts to spec.variables"));
     }
@@ -81,7 +94,7 @@ pub fn compile(text: &str, names: &[String]) -> Result<Node, String> {
             }
             _ => "it is malformed or nested too deeply".to_owned(),
         })?;
-        Compiler { names: names.to_vec(), depth: 0, loops: 0 }.node(&tree)
+        Compiler { names: names.to_vec(), depth: 0, loops: 0, allows_decimals }.node(&tree)
     };
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().stack_size(PARSER_STACK_BYTES).spawn_scoped(scope, parse);
@@ -97,6 +110,9 @@ impl Compiler {
         }
         self.depth += 1;
         let node = match &tree.expr {
+            Expr::Literal(LiteralValue::Double(number)) if self.allows_decimals => {
+                Node::Constant(Val::number(&format!("{:e}", number.inner())).ok_or("a number is too large")?)
+            }
             Expr::Literal(literal) => Node::Constant(constant(literal)?),
             Expr::Ident(name) => self.name(name)?,
             Expr::Select(select) if self.is_variables(&select.operand) => self.variable(&select.field)?,

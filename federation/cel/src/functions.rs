@@ -9,6 +9,7 @@ use cel::common::ast::operators::{
 };
 use muster_model::{DurationMs, quantity};
 
+use crate::decimal::Decimal;
 use crate::value::{BYTES_PER_STEP, Error, Outcome, Val};
 
 pub const HAS: &str = "has";
@@ -87,6 +88,8 @@ pub fn call(function: &str, arguments: &[Val]) -> Outcome {
         (IN, [Val::Text(key), Val::Map(map)]) => Some(Ok(Val::Bool(map.contains_key(key)))),
         (LOGICAL_NOT, [Val::Bool(flag)]) => Some(Ok(Val::Bool(!flag))),
         ("string", [Val::Bool(flag)]) => Some(Ok(Val::text(&flag.to_string()))),
+        ("int", [Val::Decimal(number)]) => Some(number.truncated().map(Val::Int).ok_or_else(overflow)),
+        (NEGATE, [Val::Decimal(number)]) => Some(Ok(Val::Decimal(number.negated()))),
         ("size", [Val::Map(map)]) => Some(Ok(count(map.len()))),
         (_, [Val::Int(number), rest @ ..]) => of_int(function, *number, rest),
         (_, [Val::Text(text), rest @ ..]) => of_text(function, text, rest),
@@ -134,6 +137,9 @@ fn lookup<'a>(holder: &'a Val, key: &Val) -> Result<Option<&'a Val>, Error> {
 fn compare(operator: &str, one: &Val, other: &Val) -> Option<Val> {
     let order = match (one, other) {
         (Val::Int(one), Val::Int(other)) => one.cmp(other),
+        (Val::Decimal(one), Val::Decimal(other)) => one.compare(other),
+        (Val::Decimal(one), Val::Int(other)) => one.compare(&Decimal::of_int(*other)),
+        (Val::Int(one), Val::Decimal(other)) => Decimal::of_int(*one).compare(other),
         (Val::Text(one), Val::Text(other)) => one.cmp(other),
         (Val::Bool(one), Val::Bool(other)) => one.cmp(other),
         (Val::Duration(one), Val::Duration(other)) => one.cmp(other),

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use muster_model::DurationMs;
 use serde_json::Value;
 
+use crate::decimal::Decimal;
+
 /// Bytes of text that cost one step.
 pub const BYTES_PER_STEP: usize = 32;
 
@@ -27,6 +29,8 @@ pub enum Val {
     Null,
     Bool(bool),
     Int(i64),
+    /// A number that is no `Int`. Policies have none.
+    Decimal(Decimal),
     Text(Arc<str>),
     /// A quantity in thousandths.
     Quantity(i128),
@@ -54,6 +58,13 @@ impl Val {
         }
     }
 
+    /// Parses a number. A whole one is an `Int`, so that `2.0` equals `2`.
+    pub fn number(text: &str) -> Option<Val> {
+        let number = Decimal::parse(text)?;
+        let whole = number.truncated().filter(|whole| Decimal::of_int(*whole) == number);
+        Some(whole.map_or(Val::Decimal(number), Val::Int))
+    }
+
     pub fn text(text: &str) -> Val {
         Val::Text(text.into())
     }
@@ -61,7 +72,12 @@ impl Val {
     /// Returns the cost in steps of reading the whole value.
     pub fn weight(&self) -> usize {
         1 + match self {
-            Val::Null | Val::Bool(_) | Val::Int(_) | Val::Quantity(_) | Val::Duration(_) => 0,
+            Val::Null
+            | Val::Bool(_)
+            | Val::Int(_)
+            | Val::Decimal(_)
+            | Val::Quantity(_)
+            | Val::Duration(_) => 0,
             Val::Text(text) => text.len() / BYTES_PER_STEP,
             Val::List(items) => items.iter().map(Val::weight).sum::<usize>(),
             Val::Map(map) => {
@@ -84,6 +100,7 @@ impl Val {
             Val::Null => "null",
             Val::Bool(_) => "bool",
             Val::Int(_) => "int",
+            Val::Decimal(_) => "double",
             Val::Text(_) => "string",
             Val::Quantity(_) => "quantity",
             Val::Duration(_) => "duration",
