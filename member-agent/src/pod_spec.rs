@@ -41,8 +41,10 @@ pub(crate) fn spec(
     let data = start.attempt.data.iter().map(|data| {
         let model =
             start.attempt.spec.rules.models.iter().find(|used| used.dataset() == data.dataset).cloned();
+        let inputs = start.attempt.spec.inputs().iter().filter(|input| input.data.dataset == data.dataset);
         Some(backend::PodData {
             model,
+            inputs: inputs.cloned().collect(),
             direct: start.attempt.direct(data),
             ..folder.pod_data(namespace, data)?
         })

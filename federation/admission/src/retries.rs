@@ -1,11 +1,11 @@
-//! Gives the retry of a failed Job that job's versions of its datasets.
+//! Gives the retry of a failed Job that job's versions of its datasets, and its inputs.
 
 use std::sync::Arc;
 
 use muster_core::State;
 use muster_kubeapi::kinds::Warning;
 use muster_kubeapi::manifests::retry::ORIGIN_ANNOTATION;
-use muster_model::{DataUse, Key, Spec, kinds};
+use muster_model::{Chain, DataUse, Dependency, DependencyStage, Key, Spec, kinds};
 
 use crate::verdict::Accepted;
 use crate::write::Write;
@@ -22,8 +22,22 @@ pub fn inherit_data(state: &State, origin: &Key, new: &mut Accepted) {
     let (Some(failed), Spec::Job(spec)) = (failed.job(), &mut new.put.spec) else { return };
     let versions = &failed.spec.constraints.data_versions;
     Arc::make_mut(spec).constraints.data_versions.clone_from(versions);
+    if let Some(chain) = &failed.spec.rules.chain {
+        inherit_chain(chain, Arc::make_mut(spec).chain_mut());
+    }
     let warnings = versions.iter().filter_map(|data| warning(state, origin, data));
     new.warnings.extend(warnings.map(Warning::from));
+}
+
+/// Takes over the dependencies that were met, because their jobs may be gone by now.
+fn inherit_chain(failed: &Chain, new: &mut Chain) {
+    for met in failed.after.iter().filter(|old| old.stage == DependencyStage::Met) {
+        let is_same = |own: &&mut Dependency| {
+            own.job.name == met.job.name && own.until == met.until && own.input == met.input
+        };
+        new.after.iter_mut().filter(is_same).for_each(|own| own.clone_from(met));
+    }
+    new.inputs.clone_from(&failed.inputs);
 }
 
 fn warning(state: &State, origin: &Key, data: &DataUse) -> Option<String> {

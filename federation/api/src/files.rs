@@ -61,6 +61,9 @@ pub struct OriginDetails {
     pub left_out: String,
     /// Only after a refusal for lack of room: the names of the files, which then replace their earlier versions.
     pub files: Vec<String>,
+    /// Whether the member keeps the files in its cache. Older hubs refuse it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_kept: bool,
 }
 
 /// An agent's count of the pods of a job whose outputs it could not store. Only the agents port takes it.

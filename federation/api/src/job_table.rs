@@ -69,7 +69,7 @@ pub struct JobRow {
     pub id: String,
     #[serde(flatten)]
     pub job: ObjectRef,
-    /// `Queued`, `Reserved`, `Starting`, `Running`, `Stopping`, `Suspended`, `Terminating`, `Unknown`, `External`, `Complete`
+    /// `Queued`, `Reserved`, `Starting`, `Running`, `Stopping`, `Waiting`, `Suspended`, `Terminating`, `Unknown`, `External`, `Complete`
     /// or `Failed`.
     pub state: JobState,
     /// A few words on why it waits, failed or is suspended; may be empty.

@@ -29,6 +29,9 @@ pub struct Queue {
     pub jobs: Vec<WaitingJob>,
     /// The jobs that have a place once other attempts have ended.
     pub reserved: Vec<WaitingJob>,
+    /// The first 200 jobs that wait for other jobs, and are not in the queue yet.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub dependent: Vec<WaitingJob>,
 }
 
 /// A job that waits, with the reason.
@@ -37,7 +40,7 @@ pub struct Queue {
 pub struct WaitingJob {
     /// `NAMESPACE/NAME`.
     pub job: String,
-    /// The place in the order, from 1. Null for a job with a reserved place.
+    /// The place in the order, from 1. Null for a job that has a reserved place, or waits for other jobs.
     pub position: Option<u64>,
     /// The requested GPUs, as a decimal number.
     pub gpus: String,

@@ -89,13 +89,13 @@ words! {
     /// The phase of a job in its explanation. It is `Unknown` while its members are out of contact.
     JobPhase {
         Queued: "Queued", Reserved: "Reserved", Granted: "Granted", Running: "Running",
-        Stopping: "Stopping", Suspended: "Suspended", External: "External", Unknown: "Unknown",
+        Stopping: "Stopping", Waiting: "Waiting", Suspended: "Suspended", External: "External", Unknown: "Unknown",
         Complete: "Complete", Failed: "Failed",
     }
     /// The state of a job, as kubectl shows it, the most active first.
     JobState {
         Running: "Running", Starting: "Starting", Stopping: "Stopping", Terminating: "Terminating",
-        Unknown: "Unknown", Reserved: "Reserved", Queued: "Queued", Suspended: "Suspended",
+        Unknown: "Unknown", Reserved: "Reserved", Queued: "Queued", Waiting: "Waiting", Suspended: "Suspended",
         External: "External", Failed: "Failed", Complete: "Complete",
     }
     /// The phase of one attempt.

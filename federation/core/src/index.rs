@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use muster_model::{
-    ContentDigest, DataUse, Deletion, DurationMs, FaultPhase, Job, JobPhase, Key, Kind, MemberName, Object,
-    Status, TimeMs, Uid, kinds,
+    ContentDigest, DataUse, Deletion, DependencyStage, DurationMs, FaultPhase, Job, JobPhase, Key, Kind,
+    MemberName, Object, Status, TimeMs, Uid, kinds,
 };
 
 use crate::by_key::ByKey;
@@ -15,6 +15,8 @@ use crate::workloads::next_timer;
 pub const EVENT_TTL: DurationMs = DurationMs::HOUR;
 /// How long a code for the console can be used.
 pub const LOGIN_CODE_TTL: DurationMs = DurationMs::from_secs(300);
+/// How long the result of a pipeline's step can be reused, if the store keeps its files that long.
+pub const STEP_CACHE_TTL: DurationMs = DurationMs::from_secs(30 * 24 * 3600);
 /// How long a finished job without a TTL was kept below `level::KEPT_JOBS`.
 pub const FINISHED_TTL: DurationMs = DurationMs::from_secs(7 * 24 * 3600);
 /// How long a fault is kept after its end.
@@ -69,6 +71,10 @@ pub struct Indexes {
     pub awaited: OrdSet<(TimeMs, Key)>,
     /// Objects by the uid of each owner.
     pub dependents: OrdSet<(Uid, Key)>,
+    /// Unfinished jobs by the uid of each job that they wait for.
+    pub waiters: OrdSet<(Uid, Key)>,
+    /// Jobs that wait until the outputs of several pods are joined.
+    pub gathering: OrdSet<Key>,
     /// Objects in foreground deletion.
     pub foreground: OrdMap<Uid, Key>,
 }
@@ -125,6 +131,12 @@ impl Indexes {
     }
 
     fn add_files(&mut self, object: &Object) {
+        for dependency in object.awaited_jobs() {
+            self.waiters.insert((dependency.uid, object.key.clone()));
+            if dependency.stage == DependencyStage::Gathering {
+                self.gathering.insert(object.key.clone());
+            }
+        }
         if lacks_outputs(object) {
             self.missing_outputs.insert(object.key.clone());
         }
@@ -143,6 +155,10 @@ impl Indexes {
     }
 
     fn remove_files(&mut self, object: &Object) {
+        for dependency in object.awaited_jobs() {
+            self.waiters.remove(&(dependency.uid, object.key.clone()));
+            self.gathering.remove(&object.key);
+        }
         if lacks_outputs(object) {
             self.missing_outputs.remove(&object.key);
         }
@@ -298,6 +314,7 @@ pub fn expires_at(object: &Object) -> Option<TimeMs> {
         Status::Event(event) => Some(event.last.plus(EVENT_TTL)),
         Status::Opaque if object.key.is(kinds::EVENT) => Some(object.meta.created.plus(EVENT_TTL)),
         Status::Opaque if object.key.is(kinds::LOGIN_CODE) => Some(object.meta.created.plus(LOGIN_CODE_TTL)),
+        Status::Opaque if object.key.is(kinds::STEP_CACHE) => Some(object.meta.created.plus(STEP_CACHE_TTL)),
         Status::Budget(budget) => Some(budget.next_change()),
         Status::JoinToken(token) => Some(token.expires),
         Status::Dataset(dataset) => dataset.earlier.iter().map(|old| old.expires).min(),

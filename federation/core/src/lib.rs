@@ -33,6 +33,7 @@ pub use invariants::{Violation, check as check_invariants, check_jobs as check_j
 pub use ledger::{Bill, booking_link};
 pub use state::archive::{Archived, Page, Stored};
 pub use state::costs::OpenCost;
+pub use state::dependencies::StoredOutput;
 pub use state::exposure::{Exposure, RunningDay, unsaved_work};
 pub use state::gpu_states::GpuStates;
 pub use state::{RestoreError, State};

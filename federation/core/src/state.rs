@@ -4,6 +4,7 @@ pub(crate) mod archive;
 mod attempts;
 mod checkpoints;
 pub(crate) mod costs;
+pub(crate) mod dependencies;
 pub(crate) mod exposure;
 pub(crate) mod gpu_states;
 mod models;

@@ -12,6 +12,7 @@
 mod bucket;
 pub mod checkpoint;
 mod client;
+mod compose;
 mod cut;
 mod download;
 mod entry;
@@ -30,6 +31,7 @@ mod upload;
 
 pub use bucket::{Bucket, BucketSecret};
 pub use client::{Client, Hub, RemoteTree, Upload};
+pub use compose::{Composed, Part, PartOrigin, compose};
 pub use download::{download, download_exactly, read_file, read_files};
 pub use entry::{Content, Entry};
 pub use error::Error;

@@ -163,6 +163,22 @@ impl Leader {
         explain(&self.planner.view, job, spec, now)
     }
 
+    /// Like [`Leader::explain`], in a view that has these further changes.
+    pub fn explain_with(
+        &self,
+        changes: &[Event],
+        job: &Key,
+        spec: &Arc<JobSpec>,
+        now: TimeMs,
+    ) -> PlacementReport {
+        if changes.is_empty() {
+            return self.explain(job, spec, now);
+        }
+        let mut view = self.planner.view.clone();
+        changes.iter().for_each(|change| view.update(change));
+        explain(&view, job, spec, now)
+    }
+
     /// Explains the placement of a stored job. `None` if it does not exist.
     pub fn explain_stored(&self, job: &Key, now: TimeMs) -> Option<PlacementReport> {
         Some(explain_job(&self.planner.view, job, self.state.get(job)?.job()?, now))

@@ -159,7 +159,8 @@ impl Job {
         }
     }
 
-    fn finish_unplaced(&mut self, failure: Option<FinishReason>, now: TimeMs) {
+    /// Ends a job that has no attempt.
+    pub fn finish_unplaced(&mut self, failure: Option<FinishReason>, now: TimeMs) {
         self.start_time.get_or_insert(now);
         self.phase = JobPhase::Finished(Box::new(Finish {
             at: now,
@@ -303,7 +304,7 @@ impl Job {
 /// The lifecycle phase of a job.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum JobPhase {
-    /// Held by `spec.suspend`, or by a parallelism of 0.
+    /// Held by `spec.suspend`, by a parallelism of 0, or by a dependency.
     Suspended,
     /// Waits for a place.
     Queued,

@@ -48,6 +48,8 @@ pub struct JobRules {
     pub hang_timeout: Option<DurationMs>,
     /// Set if the job is a gang that can start smaller.
     pub sizes: Option<crate::GangSizes>,
+    /// The job's links to other jobs.
+    pub chain: Option<Arc<crate::Chain>>,
 }
 
 /// Skips newer fields when unset, so that state digests of older versions stay valid.
@@ -71,6 +73,7 @@ impl Hash for JobRules {
             models,
             hang_timeout,
             sizes,
+            chain,
         } = self;
         (backoff_limit_per_index, max_failed_indexes, on_failure, on_success).hash(state);
         (gang_restart, containers).hash(state);
@@ -95,6 +98,9 @@ impl Hash for JobRules {
         models.iter().for_each(|model| model.hash(state));
         if hang_timeout.is_some() || sizes.is_some() {
             (hang_timeout, sizes).hash(state);
+        }
+        if let Some(chain) = chain {
+            chain.hash(state);
         }
     }
 }

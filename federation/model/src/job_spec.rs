@@ -74,19 +74,26 @@ impl Default for JobSpec {
 }
 
 impl JobSpec {
-    /// Returns the names of the Datasets that the job reads: those of its `options`, and those of its models.
+    /// Returns the names of the Datasets that the job reads: those of its `options`, its models and its inputs.
     pub fn datasets(&self, options: Option<&crate::PlacementSpec>) -> Vec<Arc<str>> {
-        let named = options.map_or(&[][..], |options| &options.datasets);
+        let mut names = options.map(|options| options.datasets.clone()).unwrap_or_default();
         let of_models = self.rules.models.iter().map(crate::ModelUse::dataset);
-        named.iter().cloned().chain(of_models.filter(|name| !named.contains(name))).collect()
+        let of_inputs = self.inputs().iter().map(|input| Arc::clone(&input.data.dataset));
+        for name in of_models.chain(of_inputs) {
+            if !names.contains(&name) {
+                names.push(name);
+            }
+        }
+        names
     }
 
-    /// Whether the job waits for a spec change: it is suspended, managed by another controller, or needs completions
-    /// but has parallelism 0.
+    /// Whether the job stays out of the queue: it is suspended, managed by another controller, waits for other jobs, or
+    /// needs completions but has parallelism 0.
     pub fn is_held(&self) -> bool {
         let is_left_alone = self.rules.managed_by.is_some() && !mutant!(managed_by_ignored);
         self.suspend
             || is_left_alone
+            || self.is_waiting()
             || (self.completion.parallelism == 0 && self.completion.completions != Some(0))
     }
 

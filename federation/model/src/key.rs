@@ -56,9 +56,26 @@ pub mod kinds {
     pub const DEPLOYMENT: &str = "deployments.apps";
     /// `apps/v1 ReplicaSet`: one revision of a Deployment.
     pub const REPLICA_SET: &str = "replicasets.apps";
+    /// `muster.sh PipelineRun`: one run of a Kubeflow pipeline, whose steps are Jobs.
+    pub const PIPELINE_RUN: &str = "pipelineruns.muster.sh";
+    /// `muster.sh PipelineSchedule`: creates PipelineRuns on a schedule.
+    pub const PIPELINE_SCHEDULE: &str = "pipelineschedules.muster.sh";
+    /// The end of one step of a PipelineRun; never served as an object.
+    pub const STEP_RECORD: &str = "steprecords.muster.sh";
+    /// A result that later steps may reuse, or the size and time of a kind of step; never served.
+    pub const STEP_CACHE: &str = "stepcaches.muster.sh";
     /// The kinds from whose templates the hub creates jobs.
-    pub const JOB_OWNERS: [&str; 5] =
-        [CRON_JOB, LEADER_WORKER_SET, DEPLOYMENT, REPLICA_SET, INFERENCE_SERVICE];
+    pub const JOB_OWNERS: [&str; 7] = [
+        CRON_JOB,
+        LEADER_WORKER_SET,
+        DEPLOYMENT,
+        REPLICA_SET,
+        INFERENCE_SERVICE,
+        PIPELINE_RUN,
+        PIPELINE_SCHEDULE,
+    ];
+    /// The kinds that pipelines have brought.
+    pub const PIPELINES: [&str; 4] = [PIPELINE_RUN, PIPELINE_SCHEDULE, STEP_RECORD, STEP_CACHE];
     /// `policy/v1 PodDisruptionBudget`: a limit on the pods that drains may stop.
     pub const DISRUPTION_BUDGET: &str = "poddisruptionbudgets.policy";
     /// `muster.sh Cluster`: a member.

@@ -5,13 +5,13 @@
 
 use crate::{
     Assignment, AttemptReport, BurstCommand, Command, CostKind, DataFetch, FaultKind, FaultNews,
-    FaultOptions, FaultStep, FenceReason, GameDaySpec, IdleStep, JobSpec, NotifierTopic, PROCESS_MODULE,
-    PlacementSpec, Plan, ProbeGameDay, ProbeKind, ReportedState, Requirement, Spec, TreeCommand, TreePurpose,
-    Verdict, kinds,
+    FaultOptions, FaultStep, FenceReason, GameDaySpec, IdleStep, JobSpec, ModelStep, NotifierTopic,
+    PROCESS_MODULE, PlacementSpec, Plan, ProbeGameDay, ProbeKind, ReportedState, Requirement, Spec,
+    TreeCommand, TreePurpose, Verdict, kinds,
 };
 
 /// The highest level that this version supports. An entry that needs more stops the replica.
-pub const FEATURE_LEVEL: u32 = 49;
+pub const FEATURE_LEVEL: u32 = 51;
 
 /// Members whose clocks drift get a condition.
 pub const DRIFT_ALARMS: u32 = 1;
@@ -150,6 +150,10 @@ pub const AUTOSCALERS: u32 = 47;
 pub const REPLICAS_APART: u32 = 48;
 /// A game day follows a replica to its successor.
 pub const REPLICA_SUCCESSORS: u32 = 49;
+/// Jobs wait for other jobs and read their outputs, which members keep.
+pub const DEPENDENCIES: u32 = 50;
+/// PipelineRuns start Jobs and register models.
+pub const PIPELINES: u32 = 51;
 
 /// Returns the feature level needed to apply a command. Above 0, the proposer must have seen that level committed.
 pub fn level_of(command: &Command) -> u32 {
@@ -171,6 +175,7 @@ pub fn level_of(command: &Command) -> u32 {
         Command::Put(put) if put.key.is(kinds::LOGIN_CODE) => GPU_USE,
         Command::Put(put) if put.key.is(kinds::REPLICAS) => REPLICA_CHANGES,
         Command::Put(put) if put.key.is(kinds::GATEWAY) => GATEWAYS,
+        Command::Put(put) if kinds::PIPELINES.iter().any(|kind| put.key.is(kind)) => PIPELINES,
         Command::Put(put) => level_of_spec(&put.spec),
         Command::ReportAttempts { reports, .. } => reports.iter().map(level_of_report).max().unwrap_or(0),
         Command::Idle(command) => level_of_idle(&command.step),
@@ -185,7 +190,10 @@ pub fn level_of(command: &Command) -> u32 {
         Command::DeclareJobLost(_) => SILENCE,
         Command::Reprice(_) => LIVE_COSTS,
         Command::Tree(command) => level_of_tree(command),
-        Command::Model(_) => MODELS,
+        Command::Model(command) => match &command.step {
+            ModelStep::Register(new) if new.content.pipeline_run.is_set() => PIPELINES,
+            _ => MODELS,
+        },
         Command::JudgeNode(_) => NODE_HEALTH,
         Command::Adopt(adopt) => level_of_adoption(adopt),
         Command::ChangeCapacity(change) => level_of_capacity(change),
@@ -229,6 +237,7 @@ pub fn agent_level_of(spec: &JobSpec) -> u32 {
     highest([
         (spec.rules.checkpoint_layout.is_some() || spec.rules.checkpoint_has_kind, CHECKPOINT_FOLDERS),
         (spec.rules.hang_timeout.is_some(), HANGS),
+        (spec.rules.chain.as_ref().is_some_and(|chain| chain.has_inputs()), DEPENDENCIES),
         (spec.rules.serving.is_some(), DEPLOYMENTS),
         (spec.rules.files.as_ref().is_some_and(|files| files.needs_support()), FILES),
         (spec.checkpoint_dir().is_some(), CHECKPOINT_DIRS),
@@ -290,11 +299,13 @@ fn level_of_tree(command: &TreeCommand) -> u32 {
         TreeCommand::Open(open) => open,
         TreeCommand::Unstored(_) => return KEPT_OUTPUTS,
         TreeCommand::Checkpoints(_) => return CHECKPOINT_DIRS,
+        TreeCommand::Gathered(_) => return DEPENDENCIES,
         TreeCommand::Renew(_) | TreeCommand::Commit(_) | TreeCommand::Remove(_) => return FILES,
     };
     match &open.purpose {
         TreePurpose::Checkpoint(_) => CHECKPOINT_DIRS,
         TreePurpose::Bucket(source) if *source.is_object => DATA_VERSIONS,
+        TreePurpose::Output(output) if *output.details.is_kept => DEPENDENCIES,
         TreePurpose::Output(output) if output.details.is_set() => KEPT_OUTPUTS,
         TreePurpose::Output(output) if output.inputs.is_set() => MODELS,
         TreePurpose::Folder | TreePurpose::Bucket(_) | TreePurpose::Relay(_) | TreePurpose::Output(_) => {
@@ -395,6 +406,7 @@ fn level_of_spec(spec: &Spec) -> u32 {
 fn level_of_job(spec: &JobSpec) -> u32 {
     highest([
         (!spec.constraints.is_empty(), CONSTRAINTS),
+        (spec.rules.chain.is_some(), DEPENDENCIES),
         (spec.rules.sizes.is_some(), GANG_SIZES),
         (spec.rules.serving.as_ref().is_some_and(|serving| serving.apart.is_set()), REPLICAS_APART),
         (spec.rules.serving.is_some(), DEPLOYMENTS),

@@ -21,6 +21,7 @@ mod billing;
 mod budget;
 mod burst;
 mod capabilities;
+mod chain;
 mod checkpoint_dir;
 mod checkpoint_layout;
 mod checkpoint_slots;
@@ -117,6 +118,7 @@ pub use burst::{
     TerminatedMachines, Termination,
 };
 pub use capabilities::{Capabilities, Capability};
+pub use chain::{Chain, Dependency, DependencyStage, Gathered, InputFiles, JobInput, Until};
 pub use checkpoint_dir::{
     CheckpointDir, CheckpointProblem, CheckpointRecord, CheckpointSource, CheckpointWriter, LostWork,
     MeasuredCheckpoint, ReportCheckpoints, SavedProgress, SlotEnd, StoredCheckpoint,

@@ -50,6 +50,8 @@ pub struct ModelContent {
     pub metrics: Vec<ModelMetric>,
     /// The attempt that made the files.
     pub lineage: Option<Lineage>,
+    /// The name of the PipelineRun whose artifact the files are.
+    pub pipeline_run: crate::Added<Option<Arc<str>>>,
 }
 
 /// One result of training.

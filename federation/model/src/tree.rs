@@ -98,6 +98,8 @@ pub struct OutputDetails {
     pub log: Arc<str>,
     /// A phrase on the files that were left out; empty if none were, or if the agent does not say.
     pub left_out: Arc<str>,
+    /// Whether the member keeps the files in its cache, for a job that reads them.
+    pub is_kept: crate::Added<bool>,
 }
 
 /// The data that an attempt read.
@@ -122,6 +124,8 @@ pub enum TreeCommand {
     Unstored(crate::ReportUnstored),
     /// Records the failure of a pod with a checkpoint folder, or why its checkpoints are missing.
     Checkpoints(crate::ReportCheckpoints),
+    /// Gives the joined outputs of a job's pods to the jobs that wait for them.
+    Gathered(crate::Gathered),
 }
 
 /// The start of an upload.

@@ -15,6 +15,7 @@ use crate::reason::rejected::{Rejected, Terms};
 use crate::reason::smaller::SmallerRequest;
 use crate::reason::split::Split;
 use crate::reason::text::{Human, count};
+use crate::request::demand::Demand;
 
 /// Whether a job can be placed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -342,11 +343,15 @@ impl fmt::Display for PlacementReport {
 
 /// Explains a placement for the job's history: `lowest total of 3 clusters: $9.60; onprem-a is cheaper and has no room
 /// now`.
-pub fn because(total: &Quote, considered: usize, cheaper: &[&MemberName], unfenced: bool) -> Arc<str> {
+pub fn because(total: &Quote, considered: usize, cheaper: &[&MemberName], demand: &Demand) -> Arc<str> {
+    let looks_ahead = demand.spec.has_readers();
     let mut text = match considered {
         1 => format!("the only cluster that may run it: {}", total.total.dollars()),
         n => format!("lowest total of {n} clusters that may run it: {}", total.total.dollars()),
     };
+    if looks_ahead && considered > 1 {
+        text.push_str(", counting the way of its outputs to the next step");
+    }
     if total.is_estimated() {
         text.push_str(", an estimate, since its GPUs have no price");
     }
@@ -354,7 +359,7 @@ pub fn because(total: &Quote, considered: usize, cheaper: &[&MemberName], unfenc
         let verb = if rest.is_empty() { "is cheaper and has" } else { "and others are cheaper and have" };
         text.push_str(&format!("; {first} {verb} no room now"));
     }
-    if unfenced {
+    if demand.unfenced {
         text.push_str(UNFENCED);
     }
     text.into()

@@ -13,8 +13,8 @@ use muster_quota::{CellId, Node, NodeId, Usage};
 
 use crate::Viewer;
 
-/// The most jobs with a reserved place that one answer lists.
-const RESERVED_MAX: usize = 200;
+/// The most jobs without a position that each list of an answer has.
+const UNORDERED_MAX: usize = 200;
 
 /// Lists all cohorts and ClusterQueues in depth-first order, or only those that a namespace uses.
 pub fn trees(state: &State, visible: &Visibility, namespace: Option<&str>) -> QuotaTrees {
@@ -216,7 +216,23 @@ pub fn reserved(
         );
         Some(shown_job(state, object, None, &reason, viewer))
     });
-    jobs.take(RESERVED_MAX).collect()
+    jobs.take(UNORDERED_MAX).collect()
+}
+
+/// Jobs that wait for other jobs.
+pub fn dependent(
+    state: &State,
+    visible: &Visibility,
+    queue: Option<&str>,
+    viewer: &Viewer,
+) -> Vec<WaitingJob> {
+    let waiting = state.waiting_jobs().filter(|object| visible.shows(&object.key));
+    let jobs = waiting.filter_map(|object| {
+        Some(shown_job(state, object, None, &object.job()?.spec.wait_phrase()?, viewer))
+    });
+    let is_listed =
+        |job: &WaitingJob| queue.is_none() || job.queue.as_ref().map(|own| &*own.cluster_queue) == queue;
+    jobs.filter(is_listed).take(UNORDERED_MAX).collect()
 }
 
 pub fn shown_job(

@@ -81,9 +81,10 @@ impl Files {
         let cache = Cache::open(data, config.entry.as_ref().and_then(|entry| entry.cache_bytes));
         let state = std::path::absolute(&config.state).unwrap_or_else(|_| config.state.clone());
         let checkpoints = Checkpoints::new(&state, backend.clone(), store.clone(), events.clone());
-        let outputs = Outputs::new(&state, backend, store.clone(), events.clone());
+        let trees = Trees::new(cache, store.clone());
+        let outputs = Outputs::new(&state, backend, store, trees.clone(), events.clone());
         Files {
-            trees: Trees::new(cache, store),
+            trees,
             outputs,
             checkpoints,
             readers: Readers::default(),

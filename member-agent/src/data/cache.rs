@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
-use muster_model::{ContentDigest, mutant};
+use muster_model::{ContentDigest, JobInput, mutant};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +14,8 @@ use super::room::{Room, SPARE_BYTES};
 use crate::file_tree;
 
 const LIST_FILE: &str = ".cache.json";
+/// The most unneeded copies of jobs' outputs. Every scan and every report has all of them.
+const OUTPUTS_MAX: usize = 256;
 
 /// A dataset's version or a working folder, with its content.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -164,7 +166,9 @@ impl Cache {
         let in_the_way = unneeded.iter().filter(|entry| entry.item.id == item.id).count();
         room.needed_bytes = needed.iter().map(|entry| entry.bytes).sum();
         let sizes: Vec<u64> = unneeded.iter().map(|entry| entry.bytes).collect();
-        for old in &unneeded[..room.removals(&sizes)?.max(in_the_way)] {
+        let (displaced, others) = unneeded.split_at(room.removals(&sizes)?.max(in_the_way));
+        let outputs = others.iter().rev().filter(|entry| JobInput::is_dataset_name(&entry.item.id.name));
+        for old in displaced.iter().chain(outputs.skip(OUTPUTS_MAX)) {
             tracing::info!(copy = ?old.item.id, bytes = old.bytes, "removing from the cache");
             self.discard(old, trash).map_err(|error| format!("cannot make room in the cache: {error}"))?;
             state.entries.retain(|entry| entry.item != old.item);

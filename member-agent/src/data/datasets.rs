@@ -38,6 +38,8 @@ pub(crate) struct Datasets {
     orders: watch::Receiver<Vec<TransferOrder>>,
     running: BTreeMap<Key, Running>,
     copies: Vec<HeldCopy>,
+    /// The outputs that were kept since the running scan began.
+    kept: Vec<HeldCopy>,
     limit: watch::Sender<Option<u64>>,
     changed: Arc<Notify>,
     /// Copies that transfers completed.
@@ -68,6 +70,7 @@ impl Datasets {
             orders,
             running: BTreeMap::new(),
             copies: Vec::new(),
+            kept: Vec::new(),
             limit: watch::channel(None).0,
             changed: Arc::default(),
             finished: mpsc::unbounded_channel(),
@@ -79,12 +82,22 @@ impl Datasets {
     pub(crate) async fn run(mut self) {
         let mut said = None;
         let mut scanning = self.begin_scan(Duration::ZERO);
+        let unreported = Arc::clone(&self.trees.unreported);
         loop {
+            let (kept, waits) = unreported.take();
+            self.kept.extend_from_slice(&kept);
+            kept.into_iter().for_each(|copy| self.take_finished(copy));
             let report = self.report();
-            if said.as_ref() != Some(&report) {
+            let is_new = said.as_ref() != Some(&report);
+            if is_new {
                 self.events.tell(News::Data(report.clone()));
                 said = Some(report);
-                tokio::time::sleep(REPORT_PERIOD).await;
+            }
+            drop(waits);
+            // A pod's end waits for the report of its outputs, so they cut the pause short.
+            if is_new && tokio::time::timeout(REPORT_PERIOD, unreported.added.notified()).await.is_ok() {
+                self.follow_orders();
+                continue;
             }
             tokio::select! {
                 changed = self.orders.changed() => match changed {
@@ -100,9 +113,11 @@ impl Datasets {
                 found = &mut scanning => {
                     let (took, found) = found.unwrap_or_default();
                     self.copies = found;
+                    std::mem::take(&mut self.kept).into_iter().for_each(|copy| self.take_finished(copy));
                     scanning = self.begin_scan(SCAN_PERIOD.max(took * SCAN_REST));
                 }
                 () = self.changed.notified() => {}
+                () = unreported.added.notified() => {}
             }
         }
     }

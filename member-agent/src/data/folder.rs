@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use muster_model::{ContentDigest, DataUse, ModelUse};
+use muster_model::{ContentDigest, DataUse, JobInput, ModelUse};
 use serde::{Deserialize, Serialize};
 
 use crate::file_tree;
@@ -38,6 +38,8 @@ pub struct PodData {
     pub manifest: PathBuf,
     /// Set if the job names the dataset as a version of a model.
     pub model: Option<ModelUse>,
+    /// The inputs of the job that this dataset carries.
+    pub inputs: Vec<JobInput>,
     /// Set if the pod fetches the dataset itself, and the paths above do not exist.
     pub direct: Option<muster_model::DirectData>,
 }
@@ -48,8 +50,25 @@ impl PodData {
         self.manifest.is_file() && self.files.is_dir()
     }
 
-    /// The variable that says where its files are.
-    pub(crate) fn variable(&self) -> String {
+    /// Returns the variables that say where its files are, if a pod sees them at `path`.
+    pub(crate) fn variables(&self, path: &str) -> Vec<(String, String)> {
+        let of_input = |input: &JobInput| {
+            let above = input.slot().and_then(|slot| path.strip_suffix(slot)?.strip_suffix('/'));
+            (JobInput::variable(&input.name), above.unwrap_or(path).to_owned())
+        };
+        let mut variables: Vec<_> = self.inputs.iter().map(of_input).collect();
+        if !JobInput::is_dataset_name(&self.name) || variables.is_empty() {
+            variables.push((self.own_variable(), path.to_owned()));
+        }
+        variables
+    }
+
+    /// The folder below the input's own in which the files appear, if they are those of one pod among several.
+    pub(crate) fn slot(&self) -> Option<&str> {
+        self.inputs.first()?.slot()
+    }
+
+    fn own_variable(&self) -> String {
         let upper = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_uppercase() } else { '_' };
         let (kind, name) =
             self.model.as_ref().map_or(("DATASET", &*self.name), |used| ("MODEL", &*used.model));
@@ -158,6 +177,7 @@ impl DataFolder {
             name: id.name,
             version: id.version,
             model: None,
+            inputs: Vec::new(),
             direct: None,
         })
     }

@@ -22,6 +22,7 @@ mod fetcher;
 mod folder;
 mod incoming;
 mod manifest;
+mod own_outputs;
 mod partial;
 mod receipt;
 mod room;

@@ -15,11 +15,12 @@ use std::time::Duration;
 use futures::FutureExt;
 use muster_api::files::UploadRequest;
 use muster_files::{Error, Manifest, Progress, ReadPacks, Report, Rules, Scan, download_exactly};
-use muster_model::{ContentDigest, HeldCopy, mutant};
+use muster_model::{ContentDigest, DataUse, HeldCopy, mutant};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use super::cache::{Cache, Item};
 use super::folder::DataId;
+use super::own_outputs::{Unreported, link_files};
 use super::partial;
 use super::receipt::Receipt;
 use super::scan::published;
@@ -39,6 +40,7 @@ const SINGLE_SYNCS_MAX: usize = 256;
 pub(crate) struct Trees {
     pub(crate) cache: Cache,
     store: Store,
+    pub(super) unreported: Arc<Unreported>,
     /// One lock for each copy that is being transferred.
     turns: Arc<parking_lot::Mutex<BTreeMap<DataId, Weak<Mutex<()>>>>>,
 }
@@ -55,7 +57,7 @@ struct Arrival {
 
 impl Trees {
     pub(crate) fn new(cache: Cache, store: Store) -> Trees {
-        Trees { cache, store, turns: Arc::default() }
+        Trees { cache, store, unreported: Arc::default(), turns: Arc::default() }
     }
 
     /// Fetches a working folder, once for all pods that wait for it.
@@ -117,6 +119,26 @@ impl Trees {
         stored.map(drop).map_err(|error| format!("the source cannot upload it: {error}"))
     }
 
+    /// Adds a folder of outputs to the cache, as the copy of the tree that the store has made of it.
+    pub(crate) async fn keep_outputs(
+        &self,
+        namespace: &str,
+        data: &DataUse,
+        folder: &Path,
+    ) -> Result<(), String> {
+        let id = DataId::new(namespace, data).ok_or("its names are not safe as folders")?;
+        let _turn = self.turn(&id).await;
+        let arrival = Arrival { cache: self.cache.clone(), id, digest: data.digest, root: data.digest };
+        let folder = folder.to_owned();
+        let copy = blocking(move || {
+            let kept = arrival.adopt(&folder);
+            let _leftovers = file_tree::remove(&arrival.cache.root().incoming(&arrival.id));
+            kept
+        });
+        self.unreported.report(copy.await?).await;
+        Ok(())
+    }
+
     async fn turn(&self, id: &DataId) -> OwnedMutexGuard<()> {
         let turn = {
             let mut turns = self.turns.lock();
@@ -158,6 +180,12 @@ impl Arrival {
             let _ = blocking(move || file_tree::remove(&incoming)).await;
         }
         published
+    }
+
+    fn adopt(&self, folder: &Path) -> Result<HeldCopy, String> {
+        let bytes = link_files(folder, &self.staging()).map_err(|error| error.to_string())?;
+        self.prepare(bytes)?;
+        Ok(self.publish()?.held(&self.id, self.digest))
     }
 
     fn staging(&self) -> PathBuf {

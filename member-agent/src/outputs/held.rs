@@ -13,9 +13,10 @@ use muster_model::{DesiredAttempt, EventSeverity};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::kept::{self, Kept, Record};
-use super::upload::{Missing, Outcome, Upload, Uploads};
+use super::upload::{Keeping, Missing, Outcome, Upload, Uploads};
 use crate::backend::Capability;
 use crate::backend::{Backend, ContainerStatus};
+use crate::data::Trees;
 use crate::events::{Events, News};
 use crate::file_tree::{self, blocking};
 use crate::pods::backend_id;
@@ -26,6 +27,7 @@ pub(crate) struct Outputs {
     kept: Arc<Kept>,
     _retries: AbortOnDropHandle<()>,
     uploads: Arc<Uploads>,
+    trees: Trees,
     events: Events,
     held: BTreeMap<PodId, Held>,
 }
@@ -36,11 +38,17 @@ struct Held {
 }
 
 impl Outputs {
-    pub(crate) fn new(state: &Path, backend: Arc<dyn Backend>, store: Store, events: Events) -> Outputs {
+    pub(crate) fn new(
+        state: &Path,
+        backend: Arc<dyn Backend>,
+        store: Store,
+        trees: Trees,
+        events: Events,
+    ) -> Outputs {
         let uploads = Arc::new(Uploads::new(backend, store));
         let kept = Arc::new(Kept::open(state.join("outputs"), uploads.clone()));
         let retries = AbortOnDropHandle::new(tokio::spawn(kept.clone().run()));
-        Outputs { kept, _retries: retries, uploads, events, held: BTreeMap::new() }
+        Outputs { kept, _retries: retries, uploads, trees, events, held: BTreeMap::new() }
     }
 
     /// Starts to store the outputs of an ended pod, after its last checkpoint. Returns false if it has neither, so that
@@ -116,6 +124,12 @@ impl Outputs {
                 ..OriginDetails::default()
             }),
         };
+        // The outputs of an array reach a reader as one joined tree, which no member has.
+        let keeping = (!attempt.spec.constraints.independent).then(|| Keeping {
+            trees: self.trees.clone(),
+            has_siblings: !attempt.spec.has_one_pod(),
+            has_readers: attempt.spec.has_readers(),
+        });
         self.uploads.backend.capabilities().has(Capability::Programs).then(|| Upload {
             uploads: self.uploads.clone(),
             pod: backend_id(attempt.uid, view.id, view.pod.index),
@@ -124,6 +138,7 @@ impl Outputs {
             reason: EndReason::Stopped,
             container: None,
             folder: self.kept.folder(view.id),
+            keeping,
         })
     }
 

@@ -35,7 +35,9 @@ impl Upload {
             let error = match self.list().await {
                 Ok((folder, listing)) => {
                     bytes = listing.entries.iter().map(|listed| listed.entry.bytes()).sum();
-                    if bytes < LARGE_BYTES {
+                    // Outputs that the next step reads must reach the member's cache.
+                    let is_read = self.keeping.as_ref().is_some_and(|keeping| keeping.has_readers);
+                    if bytes < LARGE_BYTES || (is_read && self.has_room_for(bytes)) {
                         return false;
                     }
                     let Err(error) = Box::pin(self.send_listed(&*folder, listing)).await else { continue };

@@ -9,16 +9,17 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::{FutureExt, TryStreamExt};
-use muster_api::files::{OriginDetails, OutputOrigin, UploadRequest};
+use muster_api::files::{OriginDetails, OutputOrigin, StoredTree, UploadRequest};
 use muster_files::{Content, Error, Progress, Rules, Scan};
 use muster_member_machine::EndReason;
-use muster_model::{JobFiles, mutant};
+use muster_model::{ContentDigest, JobFiles, JobInput, mutant};
 use parking_lot::Mutex;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::Semaphore;
 
 use super::draft;
 use crate::backend::{Backend, BackendError, LogOptions, PodId};
+use crate::data::Trees;
 use crate::file_tree::{self, blocking};
 use crate::shim::durable::{self, Durability};
 use crate::store::Store;
@@ -58,6 +59,25 @@ pub(super) struct Upload {
     pub(super) container: Option<String>,
     /// The agent's own folder for the files.
     pub(super) folder: PathBuf,
+    /// Set if the member keeps the outputs after a success.
+    pub(super) keeping: Option<Keeping>,
+}
+
+/// The way of stored outputs into the member's cache.
+pub(super) struct Keeping {
+    pub(super) trees: Trees,
+    /// Whether the job has several pods.
+    pub(super) has_siblings: bool,
+    /// Whether a job is known to read them.
+    pub(super) has_readers: bool,
+}
+
+/// An uploaded folder.
+pub(super) struct Sent {
+    /// A phrase on the entries that cannot be stored.
+    left_out: Option<String>,
+    /// The tree's root, if the hub expects the member to keep the files.
+    kept_as: Option<ContentDigest>,
 }
 
 /// The result of an upload.
@@ -101,26 +121,34 @@ impl Uploads {
         }
     }
 
-    /// Uploads a folder, and returns a phrase on the entries that cannot be stored.
+    /// Uploads a folder.
     pub(super) async fn send(
         &self,
         namespace: &str,
         origin: &OutputOrigin,
         folder: &Path,
-    ) -> Result<Option<String>, Error> {
+    ) -> Result<Sent, Error> {
         if draft::exists(folder) {
-            return draft::complete(&self.store.client(namespace), origin, folder).boxed().await;
+            let left_out = draft::complete(&self.store.client(namespace), origin, folder).boxed().await?;
+            return Ok(Sent { left_out, kept_as: None });
         }
         let scan = scan_of(folder).await?;
         let left_out = left_out_of(&scan);
         let mut details = origin.details.clone().unwrap_or_default();
         if let Some(left_out) = &left_out {
             details.left_out.clone_from(left_out);
+            details.is_kept = false;
         }
         let files = file_names(&scan);
         let with = |details: Option<OriginDetails>| OutputOrigin { details, ..origin.clone() };
-        match self.upload(namespace, with(Some(details.clone())), scan).await {
-            // An older hub refuses the details.
+        let mut sent = self.upload(namespace, with(Some(details.clone())), scan).await;
+        // An older hub refuses `is_kept`, and a still older one all details.
+        if details.is_kept && matches!(sent, Err(Error::Refused { status: 400, .. })) {
+            details.is_kept = false;
+            sent = self.upload(namespace, with(Some(details.clone())), scan_of(folder).await?).await;
+        }
+        let is_kept = details.is_kept;
+        let tree = match sent {
             Err(Error::Refused { status: 400, .. }) => {
                 self.upload(namespace, with(None), scan_of(folder).await?).await?
             }
@@ -133,17 +161,17 @@ impl Uploads {
                 }
             }
             sent => sent?,
-        }
-        Ok(left_out)
+        };
+        Ok(Sent { left_out, kept_as: if is_kept { tree.root.parse().ok() } else { None } })
     }
 
-    async fn upload(&self, namespace: &str, origin: OutputOrigin, scan: Scan) -> Result<(), Error> {
+    async fn upload(&self, namespace: &str, origin: OutputOrigin, scan: Scan) -> Result<StoredTree, Error> {
         let request = UploadRequest { output: Some(origin), ..UploadRequest::default() };
         let step = |_: Progress| {
             self.steps.fetch_add(1, Ordering::Relaxed);
         };
         let client = self.store.client(namespace);
-        client.upload(scan, request, &step).boxed().await.map(drop)
+        client.upload(scan, request, &step).boxed().await
     }
 }
 
@@ -205,21 +233,36 @@ impl Upload {
         if is_empty && gaps.is_empty() && self.reason == EndReason::Completed {
             return Ok(gaps);
         }
-        let origin = self.origin_with(log.clone(), gaps.concat());
+        let mut origin = self.origin_with(log.clone(), gaps.concat());
+        let is_result = self.reason == EndReason::Completed && !is_in_store && !is_empty;
+        origin.details.get_or_insert_default().is_kept = is_result && self.keeping.is_some();
         if let Err(error) = self.add_log(&log).await {
             gaps.push(format!("its log: {error}"));
         }
         is_log_only.store(is_empty, Ordering::Relaxed);
         let _turn = self.uploads.turns.acquire().await;
-        let left_out = loop {
+        let sent = loop {
             match self.uploads.send(&self.namespace, &origin, &self.folder).boxed().await {
                 // The time limit decides when to give up.
                 Err(Error::Unavailable(_)) => {}
                 sent => break sent.map_err(|error| error.to_string())?,
             }
         };
-        gaps.extend(left_out);
+        if let Some(root) = sent.kept_as {
+            self.keep(root).await;
+        }
+        gaps.extend(sent.left_out);
         Ok(gaps)
+    }
+
+    /// Adds the stored files to the cache. After a failure, a reader fetches them from the store.
+    async fn keep(&self, root: ContentDigest) {
+        let Some(Keeping { trees, has_siblings, .. }) = &self.keeping else { return };
+        let slot = has_siblings.then_some(self.origin.slot.as_str());
+        let data = JobInput::dataset_of(&self.origin.job, slot, root);
+        if let Err(reason) = trees.keep_outputs(&self.namespace, &data, &self.folder).boxed().await {
+            tracing::info!(pod = %self.pod, reason, "the outputs are not kept on this member");
+        }
     }
 
     /// Returns a name for the log that no file of the pod has. A restarted agent takes the name of its first try.

@@ -26,7 +26,19 @@ async fn upload(hub: &FakeHub, reason: EndReason, files: &[&str]) -> (Upload, Te
     let uploads = Arc::new(Uploads::new(Arc::new(backend), hub.store()));
     uploads.is_in_contact.store(true, Ordering::Relaxed);
     let origin = OutputOrigin { pod: "train-x".to_owned(), ..OutputOrigin::default() };
-    (Upload { uploads, pod, namespace: "team".to_owned(), origin, reason, container: None, folder }, state)
+    (
+        Upload {
+            uploads,
+            pod,
+            namespace: "team".to_owned(),
+            origin,
+            reason,
+            container: None,
+            folder,
+            keeping: None,
+        },
+        state,
+    )
 }
 
 fn spec(pod: &PodId) -> PodSpec {

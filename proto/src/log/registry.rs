@@ -19,6 +19,7 @@ durable_structs! {
         url: url,
         metrics: metrics,
         lineage: lineage,
+        pipeline_run: pipeline_run added,
     }
     ModelMetric => ModelMetric { name: name, value: value }
     Lineage => Lineage {

@@ -1,8 +1,9 @@
 //! The rules of a job and its failures by index. The agent stream carries them in the same form.
 
 use muster_model::{
-    ApartRule, CheckpointLayout, ConditionPattern, ExitCodes, FailureAction, FailurePattern, FailureRule,
-    GangSizes, IndexFailures, JobRules, Serving, SuccessRule, WrittenStatus,
+    ApartRule, Chain, CheckpointLayout, ConditionPattern, Dependency, DependencyStage, ExitCodes,
+    FailureAction, FailurePattern, FailureRule, GangSizes, IndexFailures, InputFiles, JobInput, JobRules,
+    Serving, SuccessRule, Until, WrittenStatus,
 };
 
 use super::FieldError;
@@ -12,6 +13,8 @@ use super::pb::{self, failure_rule};
 durable_enums! {
     FailureAction { Count, FailIndex, FailJob, Ignore }
     CheckpointLayout { Shared, PerIndex, FirstIndexShared }
+    Until { Success, End, Failure }
+    DependencyStage { Open, Gathering, Met }
 }
 
 durable_structs! {
@@ -22,6 +25,10 @@ durable_structs! {
     ApartRule => ApartRule { topology_key: topology_key, max_skew: max_skew, group: group }
     GangSizes => GangSizes { min: min, max: max }
     SuccessRule => SuccessRule { indexes: indexes, count: count }
+    Chain => Chain { after: after, inputs: inputs, output_bytes: output_bytes, readers: readers }
+    Dependency => Dependency { job: job required, uid: uid, until: until, input: input, stage: stage }
+    JobInput => JobInput { name: name, data: data required, files: files }
+    InputFiles => InputFiles { tree: tree, bytes: bytes }
 }
 
 impl Durable for FailureRule {
@@ -73,6 +80,7 @@ impl Durable for JobRules {
             models: self.models.form(),
             hang_timeout_ms: self.hang_timeout.form(),
             sizes: self.sizes.form(),
+            chain: self.chain.form(),
         })
     }
 
@@ -96,6 +104,7 @@ impl Durable for JobRules {
             models: value("models", form.models)?,
             hang_timeout: value("hang_timeout_ms", form.hang_timeout_ms)?,
             sizes: value("sizes", form.sizes)?,
+            chain: value("chain", form.chain)?,
         })
     }
 }

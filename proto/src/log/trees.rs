@@ -1,8 +1,8 @@
 //! The file store's uploads and trees, and the files of jobs.
 
 use muster_model::{
-    BucketSource, CommitUpload, JobFiles, MissingOutputs, OpenUpload, Output, OutputDetails, Outputs, Relay,
-    RemoveTree, ReportUnstored, Tree, TreeCommand, TreePurpose, Unstored,
+    BucketSource, CommitUpload, Gathered, JobFiles, MissingOutputs, OpenUpload, Output, OutputDetails,
+    Outputs, Relay, RemoveTree, ReportUnstored, Tree, TreeCommand, TreePurpose, Unstored,
 };
 
 use super::FieldError;
@@ -35,7 +35,8 @@ durable_structs! {
         inputs: inputs,
         details: details,
     }
-    OutputDetails => OutputDetails { name: name, serial: serial, log: log, left_out: left_out }
+    OutputDetails => OutputDetails { name: name, serial: serial, log: log, left_out: left_out, is_kept: is_kept }
+    Gathered => Gathered { job_uid: job_uid, root: root, failure: failure }
     Unstored => Unstored { member: member, folder: folder, kept: kept, lost: lost, message: message }
     MissingOutputs => MissingOutputs {
         unstored: unstored required,
@@ -99,6 +100,7 @@ impl Durable for TreeCommand {
             TreeCommand::Remove(one) => tree_command::Command::Remove(one.form()),
             TreeCommand::Unstored(one) => tree_command::Command::Unstored(one.form()),
             TreeCommand::Checkpoints(one) => tree_command::Command::Checkpoints(one.form()),
+            TreeCommand::Gathered(one) => tree_command::Command::Gathered(one.form()),
         };
         pb::TreeCommand { command: Some(command) }
     }
@@ -111,6 +113,7 @@ impl Durable for TreeCommand {
             tree_command::Command::Remove(one) => TreeCommand::Remove(value("remove", one)?),
             tree_command::Command::Unstored(one) => TreeCommand::Unstored(value("unstored", one)?),
             tree_command::Command::Checkpoints(one) => TreeCommand::Checkpoints(value("checkpoints", one)?),
+            tree_command::Command::Gathered(one) => TreeCommand::Gathered(value("gathered", one)?),
         })
     }
 }

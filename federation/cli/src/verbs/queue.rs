@@ -95,11 +95,12 @@ async fn waiting(args: ShowArgs, limit: u32) -> anyhow::Result<()> {
 }
 
 fn table(answer: &Queue, wide: bool, now: muster_model::TimeMs) -> String {
-    let jobs = || answer.reserved.iter().chain(&answer.jobs);
+    let jobs = || answer.reserved.iter().chain(&answer.jobs).chain(&answer.dependent);
     let has_queues = jobs().any(|job| job.queue.is_some());
     let has_estimates = jobs().any(|job| job.estimate.is_some());
-    let row = |job: &WaitingJob| {
-        let position = job.position.map_or_else(|| "reserved".to_owned(), |p| p.to_string());
+    let row = |(number, job): (usize, &WaitingJob)| {
+        let without_position = if number < answer.reserved.len() { "reserved" } else { "later" };
+        let position = job.position.map_or_else(|| without_position.to_owned(), |p| p.to_string());
         let queued_at = harmless(job.since.as_deref().unwrap_or_default());
         let mut row = vec![position, harmless(&job.job), harmless(&job.gpus), since(&queued_at, now)];
         if has_queues {
@@ -119,7 +120,7 @@ fn table(answer: &Queue, wide: bool, now: muster_model::TimeMs) -> String {
         row.push(harmless(&job.reason));
         row
     };
-    let rows: Vec<_> = jobs().map(row).collect();
+    let rows: Vec<_> = jobs().enumerate().map(row).collect();
     if rows.is_empty() {
         return "nothing waits\n".to_owned();
     }

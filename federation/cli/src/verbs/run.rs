@@ -1,5 +1,6 @@
 //! `muster run`: submits a command as a Job, prints its log, fetches its outputs and returns its exit code.
 
+mod after;
 mod checkpoints;
 mod env_file;
 mod gang;

@@ -112,8 +112,8 @@ impl Paint {
             "Failed" | "NotReady" | "Unreachable" | "Unknown" | "Lost" | "Stopped" | "never" => {
                 self.tone(Tone::Bad, word)
             }
-            "Queued" | "Reserved" | "Starting" | "Stopping" | "Terminating" | "Suspended" | "Pending"
-            | "Cordoned" | "Drained" | "wait" => self.tone(Tone::Warn, word),
+            "Waiting" | "Queued" | "Reserved" | "Starting" | "Stopping" | "Terminating" | "Suspended"
+            | "Pending" | "Cordoned" | "Drained" | "wait" => self.tone(Tone::Warn, word),
             _ => word.to_owned(),
         }
     }

@@ -21,8 +21,8 @@ use crate::client::Api;
 use crate::exit::{Exit, Failure};
 
 /// Job statuses in lifecycle order; other statuses sort last.
-const WORDS: [&str; 8] =
-    ["Suspended", "Queued", "Reserved", "Starting", "Running", "Stopping", "Complete", "Failed"];
+const WORDS: [&str; 9] =
+    ["Suspended", "Waiting", "Queued", "Reserved", "Starting", "Running", "Stopping", "Complete", "Failed"];
 
 /// Arguments of `muster status`.
 #[derive(Args)]

@@ -21,7 +21,7 @@ const SIGNS = {
 const STATES = {
   active: ['Running', 'Ready', 'Active', 'Leader'],
   done: ['Complete', 'Succeeded', 'Within', 'Passed', 'Follower', 'Unharmed', 'Recovered', 'RunsOn'],
-  waiting: ['Queued', 'Pending', 'Granted'],
+  waiting: ['Queued', 'Waiting', 'Pending', 'Granted'],
   changing: ['Reserved', 'Starting', 'Stopping', 'Terminating', 'Learner', 'Open', 'Exposed', 'Restarts'],
   paused: ['Suspended', 'Stopped', 'Cordoned', 'Drained', 'Draining', 'Aborted', 'Excused', 'Quarantined'],
   warning: ['Unknown', 'Low', 'Warning', 'SpotNotice', 'Fenced', 'Fault', 'ClockDrift', 'NotMeasured', 'Inconclusive', 'Quarantine'],

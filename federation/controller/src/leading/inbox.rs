@@ -34,8 +34,8 @@ pub struct Taken {
 pub enum JobQuery {
     /// A job that is stored.
     Stored(Key),
-    /// A job that need not be stored, planned as if it were next.
-    Planned(Key, Arc<JobSpec>),
+    /// A job that need not be stored, planned as if it were next. The events create the datasets of its inputs.
+    Planned(Key, Arc<JobSpec>, Vec<muster_model::Event>),
 }
 
 /// The leader's explanation of a job.

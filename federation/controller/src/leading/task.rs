@@ -465,8 +465,8 @@ fn explain(leader: &Leader, query: JobQuery) -> Option<Explained> {
             let report = leader.explain_stored(&key, monotonic())?;
             Some(Explained { report, position: leader.position(&key) })
         }
-        JobQuery::Planned(key, spec) => {
-            Some(Explained { report: leader.explain(&key, &spec, monotonic()), position: None })
+        JobQuery::Planned(key, spec, inputs) => {
+            Some(Explained { report: leader.explain_with(&inputs, &key, &spec, monotonic()), position: None })
         }
     }
 }

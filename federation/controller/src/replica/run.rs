@@ -45,6 +45,7 @@ use crate::upkeep::backups::back_up;
 use crate::upkeep::claims::resolve_claims;
 use crate::upkeep::clocks::compare_clocks;
 use crate::upkeep::credential_refresh::CredentialRefresh;
+use crate::upkeep::gatherings::gather_outputs;
 use crate::upkeep::history_fetch::keep_whole;
 use crate::upkeep::idle::reclaim_idle;
 use crate::upkeep::notifiers::notify;
@@ -275,6 +276,8 @@ impl Edges {
         let uploads = store::start(config, hub, &vault, cancel)?;
         let store = Arc::clone(&uploads.store);
         hub.spawn_duty(cancel, move |_| change_replicas(Arc::clone(&store)));
+        let of_gathering = Arc::clone(&uploads);
+        hub.spawn_duty(cancel, move |hub| gather_outputs(hub, Arc::clone(&of_gathering)));
         let (mirrors, streams, execs) = (Arc::<Mirrors>::default(), Streams::default(), Execs::default());
         let parts = LeaderParts {
             hub: hub.clone(),

@@ -13,6 +13,7 @@ mod curves;
 mod disk;
 mod fetch;
 mod handle;
+mod own_trees;
 mod replicas;
 mod room;
 mod scrub;
@@ -25,6 +26,7 @@ mod uploads;
 pub use curves::StoredCurves;
 pub use fetch::removal_of;
 pub use handle::{Store, status_of};
+pub use own_trees::is_temporary;
 #[cfg(test)]
 pub use scrub::verify_all;
 #[cfg(test)]

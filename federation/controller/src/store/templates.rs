@@ -34,7 +34,8 @@ pub fn template_folders(state: &State) -> BTreeSet<Key> {
 /// Returns each working folder that a template names, with the owner of that template.
 pub fn template_users(state: &State, namespace: Option<&str>) -> BTreeSet<(Key, Key)> {
     let mut users = BTreeSet::new();
-    for kind in kinds::JOB_OWNERS {
+    // Pipelines have no working folders, and their documents are large.
+    for kind in kinds::JOB_OWNERS.into_iter().filter(|kind| !kinds::PIPELINES.contains(kind)) {
         for object in state.list(&Kind::new(kind), namespace, None) {
             let mut names = Vec::from_iter(annotation(object, JobFiles::WORKDIR_ANNOTATION));
             collect_workdirs(&render::body(object), &mut names);

@@ -133,7 +133,7 @@ impl Step<'_> {
         if object.is_model_version() { None } else { object.dataset() }
     }
 
-    fn is_read(&self, key: &Key, version: &Dataset) -> bool {
+    pub(super) fn is_read(&self, key: &Key, version: &Dataset) -> bool {
         let Some(data) = version.data_use(&key.name) else { return false };
         self.state.indexes.data_readers.contains_key(&(Arc::clone(&key.namespace), data))
     }

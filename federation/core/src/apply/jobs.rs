@@ -48,6 +48,10 @@ impl Step<'_> {
     pub(super) fn tell_created_job(&mut self, object: &Object) {
         let Some(job) = object.job().filter(|job| !self.leaves_alone(job)) else { return };
         match job.phase {
+            JobPhase::Suspended if job.spec.is_waiting() => {
+                let phrase = job.spec.wait_phrase().unwrap_or_default();
+                self.note_created(object, "Waiting", &format!("Job {phrase}"));
+            }
             JobPhase::Suspended => self.note_created(object, "Suspended", held_because(job)),
             JobPhase::Finished(_) => self.tell_empty(object),
             JobPhase::Queued | JobPhase::Reserved(_) | JobPhase::Active => {
@@ -84,7 +88,9 @@ impl Step<'_> {
         let Some(job) = object.job() else { return object };
         match (before.spec.is_held(), job.spec.is_held()) {
             (false, true) => self.hold(&object),
-            (true, false) => self.resume(&object),
+            (true, false) => {
+                self.requeue(&object, "Resumed", "Job resumed; waiting for a place in the federation")
+            }
             // A job that was scaled down while waiting may have no work left.
             _ => {
                 let object = self.change_job(&object, |job| job.complete_if_empty(now));
@@ -159,7 +165,8 @@ impl Step<'_> {
         self.note(object, "Completed", "Job completed: it wants no completions", EventSeverity::Normal);
     }
 
-    fn resume(&mut self, object: &Object) -> Arc<Object> {
+    /// Queues a job that nothing holds any more.
+    pub(super) fn requeue(&mut self, object: &Object, reason: &str, message: &str) -> Arc<Object> {
         let now = self.time;
         let object = self.change_job(object, |job| {
             job.phase = JobPhase::Queued;
@@ -170,12 +177,7 @@ impl Step<'_> {
             self.tell_empty(&object);
             return object;
         }
-        self.note(
-            &object,
-            "Resumed",
-            "Job resumed; waiting for a place in the federation",
-            EventSeverity::Normal,
-        );
+        self.note(&object, reason, message, EventSeverity::Normal);
         object
     }
 

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use muster_model::{
-    AliasMove, Answer, AuditVerb, Dataset, DatasetSpec, Document, DurationMs, EventSeverity, Key, Lineage,
-    Meta, Model, ModelAlias, ModelCommand, ModelContent, ModelStep, ModelUse, ModelVersion, MoveAlias,
-    Object, Owner, RegisterModel, Rejection, RunPhase, Status, Tree, TreePurpose, Uid, kinds, mutant,
+    AliasMove, Answer, AuditVerb, Dataset, DatasetSpec, Document, EventSeverity, Key, Lineage, Meta, Model,
+    ModelAlias, ModelCommand, ModelContent, ModelStep, ModelUse, ModelVersion, MoveAlias, Object, Owner,
+    RegisterModel, Rejection, RunPhase, Status, Tree, TreePurpose, Uid, kinds, mutant,
 };
 
 use super::Step;
@@ -66,15 +66,7 @@ impl Step<'_> {
                 format!("the dataset {} has the new version's name; remove it", dataset.name),
             ));
         }
-        // Outputs expire, so the version gets a tree of its own with the same packs.
-        let folder = Key::tree(&key.namespace, new.content.digest);
-        if self.state.tree(&folder).is_none_or(|there| matches!(there.purpose, TreePurpose::Relay(_))) {
-            let keep = DurationMs::HOUR;
-            self.store_tree(
-                folder,
-                Tree { purpose: TreePurpose::Folder, keep, expires: self.time.plus(keep), ..tree },
-            );
-        }
+        self.keep_as_folder(&key.namespace, tree);
         let version = ModelVersion {
             number: model.last_number,
             at: self.time,
@@ -229,7 +221,7 @@ impl Step<'_> {
         self.store(Object { key, meta, document: Document::default(), status });
     }
 
-    fn derived_meta(&self, key: &Key) -> Meta {
+    pub(super) fn derived_meta(&self, key: &Key) -> Meta {
         Meta::new(Uid(hash128(&(key, self.next_revision()))), self.time)
     }
 }

@@ -52,16 +52,19 @@ impl Step<'_> {
             self.state.pin_models(&put.key.namespace, &mut job.spec)?;
         }
         self.fix_data_versions(&mut object);
+        self.pin_dependencies(&mut object)?;
         self.enroll(None, &mut object)?;
         self.check_object_counts(&object)?;
         self.check_checkpoint_source(&object)?;
         self.link_tree(None, &object)?;
+        self.provide_inputs(&mut object)?;
         self.inherit_checkpoints(&mut object);
         self.avoid_checkpoint_folder_of_namesake(&mut object);
         let object = self.store(object);
         self.tell_created_job(&object);
         self.tell_models(&object);
         self.tell_data_versions(&object);
+        self.announce_reader(&object);
         Ok(Answer::Stored(self.bind_new_claim(object)))
     }
 
@@ -96,6 +99,9 @@ impl Step<'_> {
         let there = self.find(&put.key)?;
         check_precondition(&there, precondition)?;
         super::models::refuse_version(&there)?;
+        if there.is_job_input() {
+            return Err(Rejection::Forbidden(put.key.clone(), "the outputs of a job are immutable"));
+        }
         let mut object = Object::clone(&there);
         object.document = put.document.clone();
         object.meta.owners = put.owners.clone();
@@ -158,6 +164,9 @@ impl Step<'_> {
                 forbid(
                     "jobs are on this cluster: cordon it and wait for them, or declare it lost, then delete it",
                 )
+            }
+            Status::Dataset(_) if self.is_read_input(object) => {
+                forbid("an unfinished job reads these files; the dataset goes by itself after that job")
             }
             Status::GameDay(day) if day.status.run.is_some() => {
                 forbid("a run is under way: `muster gameday abort` ends it")
@@ -304,6 +313,9 @@ impl Step<'_> {
         if before.rules.models != spec.rules.models && !muster_model::mutant!(updates_change_models) {
             Arc::make_mut(&mut job.spec).rules.models.clone_from(&before.rules.models);
         }
+        if before.rules.chain != spec.rules.chain {
+            Arc::make_mut(&mut job.spec).rules.chain.clone_from(&before.rules.chain);
+        }
         if before.constraints.data_versions != spec.constraints.data_versions {
             Arc::make_mut(&mut job.spec)
                 .constraints
@@ -381,8 +393,8 @@ fn check_precondition(object: &Object, precondition: Precondition) -> Result<(),
 
 /// Whether a change of the document starts a new generation. A status that names the observed generation must not.
 fn body_changed(old: &Object, new: &Object) -> bool {
-    if ![kinds::DEPLOYMENT, kinds::REPLICA_SET, kinds::INFERENCE_SERVICE].iter().any(|kind| new.key.is(kind))
-    {
+    let owners = [kinds::DEPLOYMENT, kinds::REPLICA_SET, kinds::INFERENCE_SERVICE];
+    if !owners.iter().chain(&kinds::PIPELINES).any(|kind| new.key.is(kind)) {
         return old.document.body != new.document.body;
     }
     let without_status = |object: &Object| {

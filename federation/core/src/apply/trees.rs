@@ -18,6 +18,7 @@ impl Step<'_> {
             TreeCommand::Commit(commit) => self.commit_upload(commit),
             TreeCommand::Unstored(report) => self.count_unstored(report),
             TreeCommand::Checkpoints(report) => self.report_checkpoints(report),
+            TreeCommand::Gathered(gathered) => Ok(self.take_gathered(gathered)),
             TreeCommand::Remove(remove) => {
                 let result = self.remove_tree(&remove.tree);
                 self.audit(&remove.principal, AuditVerb::Delete, &remove.tree, result)
@@ -155,6 +156,7 @@ impl Step<'_> {
 
     /// Removes an expired upload or tree, or extends a tree that is in use.
     pub(super) fn expire_tree(&mut self, key: &Key) {
+        self.drop_unread_inputs(key);
         if self.state.is_tree_used(key) && !mutant!(used_trees_expire) {
             self.renew_tree(key);
         } else {

@@ -46,6 +46,7 @@ impl State {
         users
             .filter(move |user| !is_relay || user.key.is(kinds::TRANSFER))
             .chain(self.user_of_checkpoint(key))
+            .chain(self.waiters_for_tree(key))
     }
 
     /// Returns the stored outputs of all jobs that have had this key.

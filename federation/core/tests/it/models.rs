@@ -16,8 +16,15 @@ fn command(step: ModelStep) -> Command {
 }
 
 fn register(tree: &Key, digest: ContentDigest, lineage: Option<Lineage>) -> Command {
-    let content =
-        ModelContent { digest, size_bytes: 1, allowed_regions: vec![], url: None, metrics: vec![], lineage };
+    let content = ModelContent {
+        digest,
+        size_bytes: 1,
+        allowed_regions: vec![],
+        url: None,
+        metrics: vec![],
+        lineage,
+        pipeline_run: muster_model::Added(None),
+    };
     command(ModelStep::Register(Box::new(RegisterModel { tree: tree.name.clone(), content })))
 }
 

@@ -56,6 +56,8 @@ pub enum Unknown {
     NoRunTimes,
     NoPlace,
     NotComputed,
+    /// The job waits for others, and the forecast does not see them end as it needs.
+    Dependencies,
 }
 
 impl Forecast {
@@ -149,6 +151,7 @@ impl fmt::Display for Unknown {
                 "jobs ahead of it have no expected duration or time limit, and no job of their namespace has succeeded"
             }
             Unknown::NoPlace => "it needs more than the end of other jobs, such as a change of members or quotas",
+            Unknown::Dependencies => "it waits for a job whose end is not known, or which must fail",
             Unknown::NotComputed => "the forecast is not ready; ask again shortly",
         })
     }

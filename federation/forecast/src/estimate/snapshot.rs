@@ -45,6 +45,7 @@ impl Snapshot {
         let now = now.max(state.time());
         let mut copied: Vec<&Object> = settings(state).map(|object| &**object).collect();
         let mut finished = Vec::new();
+        let mut waiters = Vec::new();
         // Small jobs overtake large ones, so each size has a line of its own.
         let mut lines = BTreeMap::<_, Vec<_>>::new();
         let job_kinds = kinds::WORK.map(|(kind, ..)| kind).into_iter().chain([kinds::SHARE]);
@@ -52,6 +53,7 @@ impl Snapshot {
             let Some(job) = object.job() else { continue };
             match job.phase {
                 JobPhase::Finished(_) => finished.push(&**object),
+                JobPhase::Suspended if job.spec.only_waits() => waiters.push(&**object),
                 JobPhase::Suspended if !job.is_live() => {}
                 JobPhase::Queued if !job.is_live() && job.reservation().is_none() => {
                     let queue = job.workload.as_ref().map(|workload| &workload.queue);
@@ -64,6 +66,7 @@ impl Snapshot {
                 _ => copied.push(object),
             }
         }
+        copied.extend(waiters.into_iter().take(WAITING_MAX));
         let depth = depth(lines.values().map(Vec::len).collect());
         let mut last_copied = Vec::new();
         for mut line in lines.into_values() {

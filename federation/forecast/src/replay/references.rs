@@ -23,6 +23,8 @@ impl Resolved {
         let exists = |kind, name: &str| today.get(&Key::new(kind, namespace, name)).is_some();
         spec.rules.models.retain(|used| today.pinned(namespace, used).is_ok());
         spec.constraints.volume_claims.retain(|name| exists(kinds::VOLUME_CLAIM, name));
+        // A replayed job arrives when it was released, and its inputs are long gone.
+        spec.rules.chain = None;
         let mut is_partial = spec != *request.spec;
 
         let named = match &spec.placement {

@@ -14,6 +14,7 @@ use crate::burst::lack_of_nodes;
 use crate::known::member::{Member, takes_jobs};
 use crate::known::spread_jobs::queued_spec;
 use crate::known::view::View;
+use crate::offer::ahead::surcharge_note;
 use crate::offer::cost::Quote;
 use crate::offer::deadline::Pace;
 use crate::offer::feasible::{Offer, could_ever_fit, offers, room, usage};
@@ -334,6 +335,7 @@ impl Cycle<'_> {
                 .filter(|reason| rejected.as_ref() != Some(reason))
                 .map(|reason| format!("{name} {reason}")),
         );
+        notes.extend(surcharge_note(offer.quote.ahead));
         let quote = self.whole_quote(demand, member, &offer).unwrap_or(offer.quote);
         let report = ClusterReport {
             name: name.clone(),

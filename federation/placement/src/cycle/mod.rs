@@ -438,7 +438,7 @@ impl Priced {
             charge: None,
             because: match self.demand.spread_within() {
                 Some(_) => siblings::BECAUSE.into(),
-                None => because(&place.offer.quote, members.len(), &cheaper, self.demand.unfenced),
+                None => because(&place.offer.quote, members.len(), &cheaper, &self.demand),
             },
             data: place.offer.quote.data.clone(),
         }
@@ -451,7 +451,7 @@ fn rank_of(demand: &Demand, member: &Member, offer: &Offer, crowding: Crowding) 
         choice: offer.gpus.rank,
         estimated: offer.quote.is_estimated(),
         crowding,
-        total: offer.quote.total,
+        total: offer.quote.total + offer.quote.ahead,
         soft_taints: soft_taints(demand, member),
         class: member.cluster().spec.price_class,
         apart: offer.apart,

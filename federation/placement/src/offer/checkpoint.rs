@@ -48,9 +48,11 @@ impl Quote {
         }
     }
 
-    /// Returns the lines without checkpoint writes, which accrue while a pod runs.
+    /// Returns the lines without checkpoint writes and outputs, which accrue while a pod runs.
     pub(super) fn lines_at_start(&self) -> impl Iterator<Item = &PricedLine> {
-        self.lines.iter().filter(|line| !matches!(line.basis, Basis::CheckpointWrites { .. }))
+        self.lines
+            .iter()
+            .filter(|line| !matches!(line.basis, Basis::CheckpointWrites { .. } | Basis::Outputs { .. }))
     }
 
     fn add_restore(&mut self, prices: &Prices, demand: &Demand, trip: Trip<'_>) {

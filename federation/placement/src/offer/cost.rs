@@ -12,6 +12,7 @@ use crate::known::prices::{Prices, Route};
 use crate::packing::usage::GpuUse;
 use crate::reason::basis::Basis;
 use crate::reason::rejected::Rejected;
+use crate::request::ahead::Ahead;
 use crate::request::datasets::{Carriage, NeededData};
 use crate::request::demand::{Demand, pods};
 
@@ -23,6 +24,8 @@ pub struct Quote {
     pub lines: Vec<PricedLine>,
     /// The sum of all lines.
     pub total: MicroUsd,
+    /// What the readers of the job's outputs would pay more because of this place. It only affects the rank.
+    pub ahead: MicroUsd,
     /// The time needed to transfer the missing data.
     pub transfer: DurationMs,
     /// The time until the carried datasets are there. Unlike `transfer`, it includes routes of unknown speed.
@@ -74,6 +77,10 @@ impl Quote {
             }
         }
         quote.add_checkpoints(prices, demand, &spec.location);
+        if let Some(ahead) = &demand.ahead {
+            quote.add_outputs(prices, ahead, &spec.location);
+            quote.ahead = ahead.surcharge(member, cluster);
+        }
         Ok(quote)
     }
 
@@ -173,6 +180,13 @@ impl Quote {
             hourly: self.hourly,
         };
         self.add(CostKind::Waste, amount, basis);
+    }
+
+    fn add_outputs(&mut self, prices: &Prices, ahead: &Ahead, place: &Location) {
+        let Some(way) = ahead.upload(prices, place) else { return };
+        let Some((to, (per_gib, from_book))) = way.place.zip(way.link.price) else { return };
+        let basis = Basis::Outputs { bytes: ahead.bytes, to, per_gib, from_book };
+        self.add(CostKind::Egress, per_gib.for_bytes(ahead.bytes), basis);
     }
 
     /// Adds the lines for a carried dataset. A transfer in progress is paid by the job that triggered it.

@@ -9,6 +9,7 @@ use muster_model::{
     Readiness, Resources, SpotUse, Taint, TaintEffect, TimeMs, level,
 };
 
+use super::ahead::look_ahead;
 use super::cost::Quote;
 use super::deadline;
 use super::devices::check_claims;
@@ -79,6 +80,7 @@ pub fn resolve(view: &View, namespace: &str, spec: &Arc<JobSpec>) -> Result<Dema
 /// the job would otherwise wait forever.
 pub fn resolve_running(view: &View, namespace: &str, spec: &Arc<JobSpec>) -> Result<Demand, Rejected> {
     let mut demand = Demand::new(view, namespace, spec)?;
+    demand.ahead = look_ahead(view, &demand).map(Arc::new);
     if demand.is_paced() {
         demand.hourly = lowest_prices(view, &demand);
     }

@@ -1,6 +1,7 @@
 //! The ways to run a job on a member: filters, prices and ranks.
 
 pub mod affinity;
+pub mod ahead;
 mod checkpoint;
 pub mod cost;
 pub mod deadline;

@@ -13,7 +13,7 @@ pub struct Rank {
     pub estimated: bool,
     /// The other spot replicas of the job's Deployment that are already there.
     pub crowding: Crowding,
-    /// The job's total cost.
+    /// The job's total cost, and what the readers of its outputs would pay more.
     pub total: MicroUsd,
     /// The number of untolerated `PreferNoSchedule` taints.
     pub soft_taints: u32,

@@ -14,6 +14,8 @@ pub enum Hold {
     Suspended,
     /// `spec.parallelism` is 0.
     NoParallelism,
+    /// Other jobs must end first, as this phrase says.
+    Dependencies(String),
 }
 
 impl Hold {
@@ -22,7 +24,7 @@ impl Hold {
         spec.is_held().then(|| match &spec.rules.managed_by {
             Some(controller) => Hold::ManagedBy(Arc::clone(controller)),
             None if spec.suspend => Hold::Suspended,
-            None => Hold::NoParallelism,
+            None => spec.wait_phrase().map_or(Hold::NoParallelism, Hold::Dependencies),
         })
     }
 }
@@ -35,6 +37,7 @@ impl fmt::Display for Hold {
                 "is left to {other}, as its spec.managedBy says; leave that out, or say muster.sh/hub, and the hub runs it"
             ),
             Hold::Suspended => f.write_str("is held by spec.suspend; set it to false to queue the job"),
+            Hold::Dependencies(phrase) => write!(f, "{phrase}; until then it holds no GPU and no quota"),
             Hold::NoParallelism => {
                 f.write_str("wants no pods: spec.parallelism is 0; raise it to queue the job")
             }

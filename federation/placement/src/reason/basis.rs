@@ -188,6 +188,8 @@ pub enum Basis {
         /// The source of the price.
         from_book: Provenance,
     },
+    /// The expected outputs on their way to the store.
+    Outputs { bytes: u64, to: Location, per_gib: MicroUsd, from_book: Provenance },
     /// Checkpoints that take a route without a price.
     UnpricedCheckpoints { from: Location, to: Location },
     /// The member has a whole copy.
@@ -274,6 +276,7 @@ impl Basis {
             Basis::Compute { from_book, .. }
             | Basis::Egress { from_book, .. }
             | Basis::CheckpointWrites { from_book, .. }
+            | Basis::Outputs { from_book, .. }
             | Basis::Fetch { price: Some((_, from_book)), .. } => {
                 format!("{self}{}", from_book.age(now))
             }
@@ -342,6 +345,9 @@ impl fmt::Display for Basis {
                     "new checkpoints: {writes} x {} x ${per_gib}/GiB to {to}, {from_book}",
                     Bytes(*bytes)
                 )
+            }
+            Basis::Outputs { bytes, to, per_gib, from_book } => {
+                write!(f, "outputs: {} x ${per_gib}/GiB to the store in {to}, {from_book}", Bytes(*bytes))
             }
             Basis::UnpricedCheckpoints { from, to } => write!(f, "checkpoints: no price from {from} to {to}"),
             Basis::StoreLeg(leg) => write!(f, "{leg}"),

@@ -9,6 +9,7 @@ use muster_model::{
     Resources, TimeMs, kinds,
 };
 
+use super::ahead::Ahead;
 use super::datasets::NeededData;
 use crate::known::view::View;
 use crate::packing::usage::GpuUse;
@@ -42,6 +43,8 @@ pub struct Demand {
     pub changed_checkpoint_bytes: Option<u64>,
     /// The prices that a job with a deadline chooses between.
     pub hourly: LowestPrices,
+    /// The job's outputs and their readers, if any are known.
+    pub ahead: Option<Arc<Ahead>>,
 }
 
 /// A job's lowest hourly prices among all members and burst pools that could hold it, with room or not.
@@ -85,6 +88,7 @@ impl Demand {
             saved_work: None,
             changed_checkpoint_bytes: None,
             hourly: LowestPrices::default(),
+            ahead: None,
         };
         if spec.checkpoint_dir().is_some() {
             demand.expect_checkpoints(spec.rules.share_of.and_then(|job| view.checkpoints(job)))?;

@@ -1,6 +1,7 @@
 //! A job's requirements, with the objects that it names resolved.
 
+pub mod ahead;
 pub mod application;
 pub mod datasets;
 pub mod demand;
-mod routes;
+pub mod routes;

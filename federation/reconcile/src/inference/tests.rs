@@ -33,6 +33,7 @@ fn register(hub: &mut Hub, digest: ContentDigest) {
         hub.apply(Command::Tree(Box::new(command)));
     }
     let content = ModelContent {
+        pipeline_run: muster_model::Added(None),
         digest,
         size_bytes: 1,
         allowed_regions: vec![],

@@ -12,7 +12,7 @@ use muster_model::{FleetUse, Job, JobPhase, Key, MicroUsd, Object, PendingReason
 use crate::counts::{gpus, job_ref};
 
 /// The words of [`state_of`], the most active first.
-pub const STATES: [&str; 11] = JobState::KNOWN;
+pub const STATES: [&str; 12] = JobState::KNOWN;
 
 /// Reads the columns that need more than the job.
 pub struct Columns<'a> {

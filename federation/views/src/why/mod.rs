@@ -1,6 +1,7 @@
 //! Explains the state of a stored job, for `muster why` and the console.
 
 mod checkpoints;
+mod dependencies;
 mod evidence;
 mod failure;
 pub(crate) mod progress;
@@ -96,7 +97,9 @@ fn stored_facts(
         job: format!("{}/{}", key.namespace, key.name),
         kind: key.work().unwrap_or_default().1.to_owned(),
         phase: phase(job),
-        summary: data_on_its_way(state, object).unwrap_or_else(|| summary(job, &pods)),
+        summary: data_on_its_way(state, object)
+            .or_else(|| dependencies::summary(state, object))
+            .unwrap_or_else(|| summary(job, &pods)),
         attempt,
         pods,
         cost: progress::cost(state, object, now).to_string(),
@@ -160,6 +163,7 @@ fn phase(job: &Job) -> words::JobPhase {
     match (&job.phase, job.attempt.as_ref().map(|attempt| attempt.state)) {
         (JobPhase::Suspended, None) if job.is_live() => words::JobPhase::Stopping,
         (JobPhase::Suspended, None) if job.spec.rules.managed_by.is_some() => words::JobPhase::External,
+        (JobPhase::Suspended, None) if job.spec.only_waits() => words::JobPhase::Waiting,
         (JobPhase::Suspended, None) => words::JobPhase::Suspended,
         (JobPhase::Queued, None) => words::JobPhase::Queued,
         (JobPhase::Reserved(_), None) => words::JobPhase::Reserved,

@@ -16,7 +16,11 @@ pub(super) const POD_COPY_MIB: u64 = 10_240;
 
 /// Where a container finds the files.
 pub(super) fn path(data: &PodData) -> String {
-    data.mount().map_or_else(|| format!("{FOLDER}/{}", data.name), str::to_owned)
+    match (data.mount(), data.slot()) {
+        (Some(mount), _) => mount.to_owned(),
+        (None, Some(slot)) => format!("{FOLDER}/{}/{slot}", data.name),
+        (None, None) => format!("{FOLDER}/{}", data.name),
+    }
 }
 
 /// Gives all containers the datasets of the pod, and no others.
@@ -150,6 +154,7 @@ mod tests {
             version: "v1".to_owned(),
             files,
             manifest,
+            inputs: Vec::new(),
             model: None,
             direct: None,
         }];

@@ -32,6 +32,7 @@ fn with_everything() -> PodSpec {
         checkpoint: None,
     };
     let data = PodData {
+        inputs: Vec::new(),
         model: None,
         name: "corpus".to_owned(),
         version: "v1".to_owned(),

@@ -160,7 +160,7 @@ fn environment(pod: &PodSpec) -> BTreeMap<String, String> {
         ("MUSTER_JOB".to_owned(), format!("{}/{}", identity.namespace, identity.job)),
     ]);
     own.extend(identity.index.map(|index| ("JOB_COMPLETION_INDEX".to_owned(), index.to_string())));
-    own.extend(pod.data.iter().map(|data| (data.variable(), datasets::path(data))));
+    own.extend(pod.data.iter().flat_map(|data| data.variables(&datasets::path(data))));
     own.extend(pod.gang.iter().flat_map(|gang| own_variables(gang, &peers(pod, gang))));
     own
 }

@@ -11,7 +11,7 @@ use super::references;
 use crate::backend::documents::{DocumentKind, Documents};
 use crate::backend::error::{BackendError, RefusalReason};
 use crate::backend::gang;
-use crate::backend::pod::{PodData, PodSpec};
+use crate::backend::pod::PodSpec;
 use crate::shim::spec::{CONTAINER_VARIABLE, POD_VARIABLE};
 
 /// Agent variables that commands need on this machine. All others, such as tokens, are hidden from jobs.
@@ -78,8 +78,7 @@ fn own_variables(pod: &PodSpec) -> BTreeMap<String, String> {
         let peers: Vec<_> = gang.ports.iter().map(|port| ("127.0.0.1".to_owned(), *port)).collect();
         own.extend(gang::own_variables(gang, &peers));
     }
-    let files = |data: &PodData| (data.variable(), data.files.to_string_lossy().into_owned());
-    own.extend(pod.data.iter().map(files));
+    own.extend(pod.data.iter().flat_map(|data| data.variables(&data.files.to_string_lossy())));
     own
 }
 

@@ -4,6 +4,7 @@
 //! those of the other samples must stay the same.
 
 mod capabilities;
+mod chains;
 mod checkpoints;
 mod faults;
 mod game_days;

@@ -52,5 +52,6 @@ fn content() -> ModelContent {
         url: Some("s3://models/iris".into()),
         metrics: vec![ModelMetric { name: "accuracy".into(), value: "0.97".into() }],
         lineage: Some(lineage),
+        pipeline_run: muster_model::Added(None),
     }
 }

@@ -8,6 +8,7 @@ use muster_controller::restrict;
 use muster_model::{GangSizes, HANG_ANNOTATION, JobFiles, ModelUse};
 use serde_json::{Value, json};
 
+use super::after::AfterArgs;
 use super::gang;
 use super::gpus::Gpus;
 use super::headings::{FILES, PLACE, PODS, RESOURCES, VARIABLES};
@@ -31,6 +32,8 @@ pub struct JobArgs {
     name: Option<String>,
     #[command(flatten)]
     pub pod: PodArgs,
+    #[command(flatten)]
+    after: AfterArgs,
     /// Run a gang of N pods, with the variables of torchrun; 4..8 takes as many as fit at each start
     #[arg(long, value_name = "N", conflicts_with = "many", value_parser = gang::parse_sizes, help_heading = PODS)]
     nodes: Option<GangSizes>,
@@ -108,6 +111,7 @@ impl JobArgs {
         JobArgs {
             name: Some(name),
             pod,
+            after: AfterArgs::default(),
             nodes: None,
             array: None,
             sweep: Vec::new(),
@@ -271,7 +275,8 @@ impl JobArgs {
             (JobFiles::WORKDIR_ANNOTATION, self.pod.workdir.clone()),
             (JobFiles::SETUP_ANNOTATION, if self.stdin { None } else { self.pod.setup.clone() }),
         ];
-        for (annotation, value) in annotations.into_iter().chain(self.pod.options.checkpoints.annotations()) {
+        let others = self.pod.options.checkpoints.annotations().into_iter().chain(self.after.annotations());
+        for (annotation, value) in annotations.into_iter().chain(others) {
             if let Some(value) = value {
                 metadata["annotations"][annotation] = json!(value);
             }

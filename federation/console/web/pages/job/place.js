@@ -16,7 +16,7 @@ import { FirstFailure, INTERRUPTIONS, checkpointAge } from './setbacks.js';
 const MOST_ROWS = 10;
 const MOST_NAMES = 3;
 
-const TITLES = new Map([['Queued', 'Why it waits'], ['Failed', 'Why it failed']]);
+const TITLES = new Map([['Queued', 'Why it waits'], ['Waiting', 'Why it waits'], ['Failed', 'Why it failed']]);
 
 /** @type {Column<[string, api.ClusterReason[]]>[]} */
 const REASONS = [

@@ -32,7 +32,8 @@ pub async fn of_job(call: &Call, object: &Object, explanation: &Explanation) -> 
         JobPhase::Active => {
             object.attempt().is_some_and(|it| it.state.is_to_begin() && !it.assignment.data.is_empty())
         }
-        JobPhase::Suspended | JobPhase::Finished(_) => false,
+        JobPhase::Suspended => job.spec.only_waits(),
+        JobPhase::Finished(_) => false,
     };
     if !waits {
         return None;
@@ -43,11 +44,12 @@ pub async fn of_job(call: &Call, object: &Object, explanation: &Explanation) -> 
 
 /// Adds an estimate to each listed job.
 pub async fn in_queue(call: &Call, state: &State, mut queue: Queue) -> Queue {
-    let rows = queue.reserved.iter_mut().chain(&mut queue.jobs).filter_map(|row| {
-        let (kind, ..) = kinds::WORK.iter().find(|(.., word)| *word == row.kind)?;
-        let (namespace, name) = row.job.split_once('/')?;
-        Some((&**state.get(&Key::new(kind, namespace, name))?, row))
-    });
+    let rows =
+        queue.reserved.iter_mut().chain(&mut queue.jobs).chain(&mut queue.dependent).filter_map(|row| {
+            let (kind, ..) = kinds::WORK.iter().find(|(.., word)| *word == row.kind)?;
+            let (namespace, name) = row.job.split_once('/')?;
+            Some((&**state.get(&Key::new(kind, namespace, name))?, row))
+        });
     let (objects, rows): (Vec<&Object>, Vec<_>) = rows.unzip();
     let patience = if is_small(state) { PATIENCE } else { Duration::ZERO };
     let forecast = shared(call, &objects, patience).await;
@@ -107,5 +109,9 @@ fn of_stored(call: &Call, forecast: Option<&Forecast>, object: &Object) -> Estim
         Some((forecast, job)) if job.queued_at <= forecast.knows_until => forecast.outlook(object.meta.uid),
         _ => Outlook::Unknown(Unknown::NotComputed),
     };
+    let is_waiting = object.job().is_some_and(|job| job.spec.is_waiting());
+    if is_waiting && matches!(outlook, Outlook::Unknown(Unknown::NoPlace | Unknown::NoRunTimes)) {
+        return unknown(Unknown::Dependencies);
+    }
     worded(&outlook, |start| call.api.forecasts.intervals.lock().show(object, start, now()), now())
 }

@@ -11,7 +11,7 @@ use muster_api::routes;
 use muster_core::State;
 use muster_kubeapi::access::{Action, Visibility};
 use muster_model::{Key, kinds, level};
-use muster_views::queues::{reserved, shown_job};
+use muster_views::queues::{dependent, reserved, shown_job};
 use muster_views::silence;
 
 use crate::api::access::authz;
@@ -63,7 +63,8 @@ pub async fn queue(call: &Call) -> Answered {
         ))
     });
     let reserved = reserved(&state, &visible, query.queue.as_deref(), &viewer);
-    let mut answer = Queue { waiting: queue.total, jobs: waiting.collect(), reserved };
+    let dependent = dependent(&state, &visible, query.queue.as_deref(), &viewer);
+    let mut answer = Queue { waiting: queue.total, jobs: waiting.collect(), reserved, dependent };
     if explains {
         answer = super::estimates::in_queue(call, &state, answer).await;
     }

@@ -21,6 +21,7 @@ pub mod models;
 pub mod needs;
 pub mod node_health;
 pub mod past;
+mod planned_chain;
 pub mod plans;
 pub mod prices;
 pub mod queues;

@@ -21,6 +21,7 @@ use muster_views::plan::plan_of;
 use muster_views::why::{self, Observed};
 use serde_json::Value;
 
+use super::planned_chain::PlannedChain;
 use super::{estimates, job_names, viewer};
 use crate::api::http::call::Call;
 use crate::api::http::respond::{self, Answered};
@@ -48,13 +49,15 @@ pub async fn review(call: &Call, namespace: &str, body: &Bytes) -> Answered {
     let mut reviewed = Vec::with_capacity(jobs.len());
     let mut warnings = Vec::new();
     let viewer = viewer(call, namespace);
+    let mut chained = PlannedChain::new(call.api.hub.stale());
     for (index, job) in jobs.into_iter().enumerate() {
         let allowed = Box::pin(admit(call, namespace, job, index)).await?;
         warnings.extend(allowed.violations);
         let document = allowed.put.document.clone();
-        let (key, spec) = resolved(&call.api.hub.stale(), allowed.put)?;
-        let report =
-            explained(call, JobQuery::Planned(key.clone(), Arc::clone(&spec)), &viewer).await?.report;
+        let (key, spec) = resolved(&call.api.hub.stale(), allowed.put.clone())?;
+        let (spec, inputs) = chained.link(allowed.put, spec)?;
+        let query = JobQuery::Planned(key.clone(), Arc::clone(&spec), inputs);
+        let report = explained(call, query, &viewer).await?.report;
         let plan = plan_of(&call.api.hub.stale(), &report, &document, now());
         reviewed.push((plan, Submission { key, user: call.user.principal(), spec, document }));
     }

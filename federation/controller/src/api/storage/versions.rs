@@ -11,8 +11,8 @@ use muster_kubeapi::kinds::render;
 use muster_kubeapi::status::{Reason, Status};
 use muster_kubeapi::validate::names;
 use muster_model::{
-    Answer, Command, DataUse, Epoch, Key, Lineage, Model, ModelCommand, ModelContent, ModelMetric, ModelStep,
-    Object, Output, RegisterModel, Rejection, TreePurpose, kinds, level,
+    Added, Answer, Command, DataUse, Epoch, Key, Lineage, Model, ModelCommand, ModelContent, ModelMetric,
+    ModelStep, Object, Output, RegisterModel, Rejection, TreePurpose, kinds, level,
 };
 
 use super::caller::{Caller, StoreCall};
@@ -53,6 +53,7 @@ pub async fn register(call: &Call, key: &Key, request: &RegisterRequest) -> Resu
         },
         metrics: metrics.collect(),
         lineage: origin(&store, &tree.purpose, request)?,
+        pipeline_run: Added(None),
     };
     let new = RegisterModel { tree: request.tree.as_str().into(), content };
     change(call, key, ModelStep::Register(Box::new(new))).await

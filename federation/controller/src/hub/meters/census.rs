@@ -130,6 +130,7 @@ fn state_of(job: &Job) -> Option<JobState> {
         _ if job.is_live() => JobState::Running,
         JobPhase::Active => JobState::Running,
         JobPhase::Suspended if job.spec.rules.managed_by.is_some() => return None,
+        JobPhase::Suspended if job.spec.only_waits() => JobState::Waiting("Dependencies"),
         JobPhase::Suspended => JobState::Suspended,
         JobPhase::Reserved(_) => JobState::Waiting(PendingReason::WaitingForPreemptedWorkloads.word()),
         JobPhase::Queued => JobState::Waiting(reason_of(job)),

@@ -128,10 +128,10 @@ fn allowed_region(at: &At<'_>, errors: &mut Vec<FieldError>) -> Option<Arc<str>>
     }
 }
 
-/// Appends `status`, unless there is no copy and no earlier version. A model's version has no document, so it also gets `spec`.
+/// Appends `status`, unless there is no copy and no earlier version. A dataset without a document also gets `spec`.
 fn show(object: &Object, _: &Live<'_>, out: &mut String) {
     let Some(dataset) = object.dataset() else { return };
-    if object.is_model_version() {
+    if object.is_derived_dataset() {
         let spec = json!({
             "version": &*dataset.spec.version,
             "size": dataset.spec.size_bytes.to_string(),

@@ -74,7 +74,8 @@ pub(crate) fn pending(job: &Job, workload: &Workload) -> (PendingReason, String)
     match (&workload.deactivated, job.reservation(), &workload.pending) {
         (Some(cause), ..) => (PendingReason::Suspended, cause.to_string()),
         _ if job.phase == JobPhase::Suspended => {
-            (PendingReason::Suspended, "the job is suspended".to_owned())
+            let phrase = job.spec.wait_phrase().unwrap_or_else(|| "is suspended".to_owned());
+            (PendingReason::Suspended, format!("the job {phrase}"))
         }
         (_, Some(held), _) => (
             PendingReason::WaitingForPreemptedWorkloads,

@@ -4,6 +4,7 @@ pub(super) mod admit;
 mod checkpoint_dir;
 pub(super) mod column;
 pub(super) mod container_defaults;
+mod dependencies;
 pub(super) mod downgrade;
 pub(super) mod job_files;
 pub(super) mod kind;

@@ -13,7 +13,8 @@ use crate::field::FieldError;
 /// # Errors
 /// This version's validation rejects the object, which then stays unchanged.
 pub fn reread(kind: &StoredKind, object: &Object, by: Principal) -> Result<Option<Put>, Vec<FieldError>> {
-    if object.meta.typed_version.0 >= TYPED_VERSION || !is_read(&object.status) || object.is_model_version() {
+    if object.meta.typed_version.0 >= TYPED_VERSION || !is_read(&object.status) || object.is_derived_dataset()
+    {
         return Ok(None);
     }
     let precondition = Precondition { revision: Some(object.meta.revision), uid: Some(object.meta.uid) };

@@ -79,9 +79,8 @@ impl View {
     }
 
     fn is_tree_of_dataset(&self, tree: &Key) -> bool {
+        let Ok(digest) = tree.name.parse() else { return false };
         let own = self.datasets.iter().filter(|(key, _)| key.namespace == tree.namespace);
-        let versions = own.flat_map(|(_, dataset)| dataset.versions());
-        let mut digests = versions.filter_map(|version| version.spec.digest);
-        digests.any(|digest| Key::tree(&tree.namespace, digest) == *tree)
+        own.flat_map(|(_, dataset)| dataset.versions()).any(|version| version.spec.digest == Some(digest))
     }
 }

@@ -14,7 +14,13 @@ fn unstored() -> Unstored {
 
 #[test]
 fn details_of_outputs() {
-    let details = OutputDetails { name: "own".into(), serial: 1, log: "log".into(), left_out: "link".into() };
+    let details = OutputDetails {
+        name: "own".into(),
+        serial: 1,
+        log: "log".into(),
+        left_out: "link".into(),
+        is_kept: Added(false),
+    };
     let output = Output {
         job: Key::job("team-a", "train"),
         job_uid: uid(5),

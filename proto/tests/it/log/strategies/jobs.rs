@@ -113,6 +113,28 @@ fn rules() -> Of<JobRules> {
         models: vec(super::registry::model_use(), 0..3),
         hang_timeout: option::of(duration()),
         sizes: option::of(each!(GangSizes { min: any::<u32>(), max: any::<u32>() })),
+        chain: option::of(chain().prop_map(Arc::new)),
+    })
+}
+
+fn chain() -> Of<Chain> {
+    let dependency = each!(Dependency {
+        job: key(),
+        uid: uid(),
+        until: one_of![Until::Success, Until::End, Until::Failure],
+        input: option::of(text()),
+        stage: one_of![DependencyStage::Open, DependencyStage::Gathering, DependencyStage::Met],
+    });
+    let files = each!(InputFiles { tree: text(), bytes: any::<u64>() });
+    let input =
+        each!(JobInput { name: text(), data: super::transfers::data_use(), files: option::of(files) });
+    let reader =
+        any::<u32>().prop_map(|backoff_limit| Arc::new(JobSpec { backoff_limit, ..JobSpec::default() }));
+    each!(Chain {
+        after: vec(dependency, 0..3),
+        inputs: vec(input, 0..3),
+        output_bytes: any::<u64>(),
+        readers: vec(reader, 0..2)
     })
 }
 

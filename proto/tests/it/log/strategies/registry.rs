@@ -34,6 +34,7 @@ fn content() -> Of<ModelContent> {
         url: option::of(text()),
         metrics: vec(metric, 0..3),
         lineage: option::of(lineage),
+        pipeline_run: option::of(text()).prop_map(Added),
     })
 }
 

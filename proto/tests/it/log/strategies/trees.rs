@@ -29,8 +29,14 @@ fn purpose() -> Of<TreePurpose> {
         pod: text(),
         exit_code: option::of(any::<i32>()),
         inputs: vec(super::transfers::data_use(), 0..3).prop_map(|data| Added(Inputs { data })),
-        details: each!(OutputDetails { name: text(), serial: any::<u32>(), log: text(), left_out: text() })
-            .prop_map(Added),
+        details: each!(OutputDetails {
+            name: text(),
+            serial: any::<u32>(),
+            log: text(),
+            left_out: text(),
+            is_kept: any::<bool>().prop_map(Added)
+        })
+        .prop_map(Added),
     });
     prop_oneof![
         Just(TreePurpose::Folder),
@@ -91,6 +97,8 @@ pub fn command() -> Of<TreeCommand> {
         unstored: unstored()
     });
     prop_oneof![
+        each!(Gathered { job_uid: uid(), root: option::of(digest()), failure: text() })
+            .prop_map(TreeCommand::Gathered),
         open.prop_map(TreeCommand::Open),
         key().prop_map(TreeCommand::Renew),
         commit.prop_map(TreeCommand::Commit),

@@ -63,6 +63,7 @@ pub async fn output(
         let stored = details.as_ref().map_or_else(|| guessed_details(&call.state, &output), stored_details);
         output.details = Added(stored);
         output.details.name = output.own_name().into();
+        *output.details.is_kept &= call.state.feature_level() >= level::DEPENDENCIES;
     }
     let files = details.as_ref().map(|details| details.files.as_slice()).unwrap_or_default();
     if output.details.is_set() && !files.is_empty() {
@@ -143,6 +144,7 @@ fn stored_details(details: &OriginDetails) -> OutputDetails {
         serial: details.serial,
         log: shortened(log),
         left_out: shortened(&details.left_out),
+        is_kept: Added(details.is_kept),
     }
 }
 

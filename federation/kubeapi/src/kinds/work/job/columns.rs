@@ -75,6 +75,7 @@ pub fn status(object: &Object, job: &Job) -> &'static str {
         _ if job.spread.as_ref().is_some_and(|spread| spread.result.is_some()) => "Stopping",
         JobPhase::Active if job.spread.is_some() && job.pods != PodCounts::default() => "Running",
         JobPhase::Suspended if job.spec.rules.managed_by.is_some() => "External",
+        JobPhase::Suspended if job.spec.only_waits() => "Waiting",
         JobPhase::Suspended => "Suspended",
         JobPhase::Queued => "Queued",
         JobPhase::Reserved(_) => "Reserved",

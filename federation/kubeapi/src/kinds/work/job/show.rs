@@ -230,6 +230,9 @@ fn placed(job: &Job) -> Told<'_> {
             );
             told(false, job.queued_at, "Reserved", message.into())
         }
+        JobPhase::Suspended if job.spec.is_waiting() => {
+            told(false, job.queued_at, "Waiting", job.spec.wait_phrase().unwrap_or_default().into())
+        }
         JobPhase::Suspended => {
             let message = "wants no pods: spec.parallelism is 0";
             told(false, job.queued_at, "NoParallelism", message.into())

@@ -92,7 +92,7 @@ fn conditions<'a>(object: &'a Object, job: &'a Job) -> Vec<Told<'a>> {
                 }
             });
         }
-        JobPhase::Suspended if job.spec.rules.managed_by.is_none() => {
+        JobPhase::Suspended if job.spec.rules.managed_by.is_none() && !job.spec.only_waits() => {
             let since = job.suspension_changed.unwrap_or(object.meta.created);
             all.push(Told::holding("Suspended", since, "PyTorchJobSuspended", told("suspended")));
         }

@@ -76,6 +76,7 @@ fn states(job: &Job) -> (&'static str, &'static str) {
         JobPhase::Finished(finish) if finish.failure.is_some() => ("FAILED", "Failed"),
         JobPhase::Finished(_) => ("SUCCEEDED", "Complete"),
         JobPhase::Suspended if job.spec.rules.managed_by.is_some() => ("", ""),
+        JobPhase::Suspended if job.spec.only_waits() => ("", "Initializing"),
         JobPhase::Suspended => ("", "Suspended"),
         JobPhase::Queued | JobPhase::Reserved(_) | JobPhase::Active => {
             match job.attempt.as_deref().map(|attempt| attempt.state) {

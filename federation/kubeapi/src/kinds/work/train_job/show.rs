@@ -44,7 +44,7 @@ fn conditions<'a>(object: &'a Object, work: &'a Job) -> Vec<Told<'a>> {
                 Told::holding("Complete", finish.at, "AllJobsCompleted", message)
             }
         }),
-        JobPhase::Suspended if work.spec.rules.managed_by.is_none() => {
+        JobPhase::Suspended if work.spec.rules.managed_by.is_none() && !work.spec.only_waits() => {
             let since = work.suspension_changed.unwrap_or(object.meta.created);
             Some(Told::holding("Suspended", since, "Suspended", "the job is held".into()))
         }
