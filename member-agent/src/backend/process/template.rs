@@ -167,7 +167,9 @@ fn container_plan(
     let env = environment(pod, container, documents, machine.inherited)?;
     let mut mounts = volumes::mounts(spec, container, &env)?;
     mounts.extend(pod.data.iter().filter_map(volumes::model_mount));
-    if !machine.can_mount {
+    if machine.can_mount {
+        mounts.extend(pod.data.iter().filter_map(volumes::input_mount));
+    } else {
         // The machine's /dev/shm suffices, because pods only need shared memory to exist.
         mounts.retain(|mount| mount.target != Path::new("/dev/shm"));
     }
