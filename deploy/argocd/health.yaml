@@ -28,6 +28,12 @@ data:
       end
     end
     return {status = "Healthy"}
+  resource.customizations.health.muster.sh_PipelineRun: |
+    local condition = obj.status and obj.status.conditions and obj.status.conditions[1]
+    if not condition then
+      return {status = "Progressing", message = "Its steps are running"}
+    end
+    return {status = condition.type == "Complete" and "Healthy" or "Degraded", message = condition.message}
   resource.customizations.health.muster.sh_GameDay: |
     local report = obj.status and obj.status.report
     if report and report.verdict == "Failed" then

@@ -16,7 +16,7 @@
 //!
 //! One thread, one clock and no randomness but the seed: the same seed gives the same trace in any process.
 //! [`fleet`] is a smaller world for questions of scheduling alone, and [`spot`] replays traces of spot machines on it.
-//! `store` is a world of its own for the file store.
+//! `store` and `pipelines` are worlds of their own, for the file store and for the runs of pipelines.
 
 mod base;
 mod clients;
@@ -25,6 +25,8 @@ pub mod invariants;
 mod members;
 mod mutants;
 mod network;
+#[cfg(test)]
+mod pipelines;
 mod plan;
 mod plan_file;
 mod replicas;

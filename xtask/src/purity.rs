@@ -17,13 +17,14 @@ pub struct Pure {
 }
 
 /// All pure packages.
-pub const PURE: [Pure; 11] = [
+pub const PURE: [Pure; 12] = [
     Pure { name: "muster-model", folder: "federation/model" },
     Pure { name: "muster-core", folder: "federation/core" },
     Pure { name: "muster-quota", folder: "federation/quota" },
     Pure { name: "muster-placement", folder: "federation/placement" },
     Pure { name: "muster-leader", folder: "federation/leader" },
     Pure { name: "muster-admission", folder: "federation/admission" },
+    Pure { name: "muster-pipeline", folder: "federation/pipeline" },
     Pure { name: "muster-reconcile", folder: "federation/reconcile" },
     Pure { name: "muster-store", folder: "federation/store" },
     Pure { name: "muster-forecast", folder: "federation/forecast" },

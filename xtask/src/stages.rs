@@ -68,7 +68,7 @@ pub static STAGES: [Stage; 25] = [
 ];
 
 /// Installs the programs that the stage `e2e` uses. A test would install its own, but within its time limit.
-const TOOLS: &str = "e2e/kube/build --cache kubectl-1.34 kubectl-1.32 helm moto python-client sdks generator stern k9s clients ec2-metadata-mock kubectl-kueue seaweedfs";
+const TOOLS: &str = "e2e/kube/build --cache kubectl-1.34 kubectl-1.32 helm moto python-client sdks kfp generator stern k9s clients ec2-metadata-mock kubectl-kueue seaweedfs";
 /// Installs the parts of real clusters.
 const KUBERNETES: &str = "e2e/kube/build --cache kube-apiserver kube-controller-manager kube-scheduler kubelet etcd coredns dra-driver";
 /// Installs the controllers that tests compare with, Ray and PyTorch.

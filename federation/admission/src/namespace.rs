@@ -10,12 +10,14 @@ use muster_model::{Key, Object, Uid, mutant};
 use serde_json::Value;
 
 use crate::metadata::meta_of;
+use crate::pipeline_steps;
 
 /// Completes an object that a reconciler creates. It keeps the spelling of its owner's template, with which the reconciler
 /// compares it later.
 pub fn complete_child(state: &State, kind: &StoredKind, namespace: &str, uid: Uid, object: &mut Value) {
     set_uid(object, uid);
     set_container_defaults(state, kind, namespace, object);
+    pipeline_steps::complete(state, namespace, object);
     enter_queue(state, kind, namespace, object);
 }
 

@@ -39,6 +39,7 @@ pub mod models;
 pub mod nodes;
 mod openapi;
 pub mod overview;
+pub mod pipelines;
 pub mod plan;
 pub mod prices;
 pub mod queues;

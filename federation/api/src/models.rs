@@ -69,6 +69,9 @@ pub struct ModelVersion {
     pub registered_by: String,
     /// Null unless a job made the files.
     pub lineage: Option<ModelLineage>,
+    /// The PipelineRun that registered it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pipeline_run: Option<String>,
     /// Up to 20 unfinished jobs and other objects that name this version, as `KIND/NAME`.
     pub used_by: Vec<String>,
 }

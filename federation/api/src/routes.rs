@@ -34,6 +34,7 @@ use crate::models::{AliasRequest, ModelDetail, ModelList, ModelVersion, Register
 use crate::nodes::{CleanedMember, NodeHealth, NodeHealthList, NodeQuery, QuarantineRequest, ReleaseRequest};
 use crate::openapi::Document;
 use crate::overview::{BudgetList, Overview, SearchQuery, SearchResult};
+use crate::pipelines::{PipelineReview, PipelineRunDetail, PipelineRunList, StepQuery};
 use crate::plan::PlacementReview;
 use crate::prices::PriceReview;
 use crate::queues::{Queue, QueueQuery, QuotaTrees};
@@ -130,6 +131,12 @@ routes! {
     /// Sets, rolls back or deletes an alias.
     MOVE_ALIAS: POST "/muster/v1/namespaces/{namespace}/models/{name}/aliases/{alias}",
         (), AliasRequest => OK ModelDetail;
+    /// Lists the runs of pipelines.
+    PIPELINE_RUNS: GET "/muster/v1/pipelineruns", NamespaceQuery, () => OK PipelineRunList;
+    /// Shows a run with its graph and its steps.
+    PIPELINE_RUN: GET "/muster/v1/namespaces/{namespace}/pipelineruns/{name}", StepQuery, () => OK PipelineRunDetail;
+    /// Plans all steps of a PipelineRun without storing it.
+    REVIEW_PIPELINE: POST "/muster/v1/namespaces/{namespace}/pipelinereviews", (), Value => OK PipelineReview;
     /// Lists the waiting jobs, with reasons for the first ones.
     QUEUE: GET "/muster/v1/queue", QueueQuery, () => OK Queue;
     /// Lists the quota trees and their usage. A namespace selects the queues behind its LocalQueues, and their cohorts.

@@ -98,6 +98,13 @@ words! {
         Unknown: "Unknown", Reserved: "Reserved", Queued: "Queued", Waiting: "Waiting", Suspended: "Suspended",
         External: "External", Failed: "Failed", Complete: "Complete",
     }
+    /// How far a run of a pipeline is.
+    PipelinePhase { Running: "Running", Succeeded: "Succeeded", Failed: "Failed", Terminated: "Terminated" }
+    /// The state of a pipeline's step, the most notable first. `NotRun` follows a failure or a termination.
+    StepState {
+        Failed: "Failed", Running: "Running", Queued: "Queued", Stopped: "Stopped", Succeeded: "Succeeded",
+        Cached: "Cached", Skipped: "Skipped", Pending: "Pending", NotRun: "NotRun",
+    }
     /// The phase of one attempt.
     RunPhase {
         Granted: "Granted", Running: "Running", Succeeded: "Succeeded", Failed: "Failed",

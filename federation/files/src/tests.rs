@@ -2,6 +2,7 @@
 
 mod buckets;
 mod client;
+mod compose;
 mod git;
 mod links;
 mod live;

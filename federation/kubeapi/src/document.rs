@@ -17,6 +17,7 @@ use crate::protobuf;
 use crate::schema::{Field, Schemas, Type};
 
 pub use yaml::{YamlDocument, YamlError, read_yaml};
+pub use yaml_scalar::Dialect;
 
 /// Memory for the aliases of one YAML body: many times the largest object.
 const YAML_COPIES_MAX_MIB: usize = 32;
@@ -107,7 +108,7 @@ fn parse_protobuf(body: &[u8], schema: Option<(&Schemas, &str)>) -> Result<Value
 fn parse_yaml(body: &[u8], seed: Seed<'_>) -> Result<Value, ParseError> {
     let failed = |error: &dyn fmt::Display| ParseError::Yaml(error.to_string());
     let text = std::str::from_utf8(body).map_err(|error| failed(&error))?;
-    let documents = read_yaml(text, YAML_COPIES_MAX_MIB).map_err(|error| failed(&error))?;
+    let documents = read_yaml(text, YAML_COPIES_MAX_MIB, Dialect::Kubectl).map_err(|error| failed(&error))?;
     let mut documents = documents.into_iter().filter(|document| !document.value.is_null());
     let Some(YamlDocument { value, duplicates }) = documents.next() else { return Ok(Value::Null) };
     if documents.next().is_some() {

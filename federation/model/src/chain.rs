@@ -7,7 +7,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::{ContentDigest, DataUse, JobSpec, Key, Object, Uid, mutant};
+use crate::{ContentDigest, DataUse, JobSpec, Key, Uid, mutant};
 
 /// A job's links to other jobs. They are fixed at its creation, and only apply changes them afterwards.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -77,17 +77,6 @@ pub struct InputFiles {
     pub tree: Arc<str>,
     /// The size of the files.
     pub bytes: u64,
-}
-
-/// The leader's result of joining the outputs of a job's pods.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Gathered {
-    /// The job's uid.
-    pub job_uid: Uid,
-    /// The root of the joined tree; `None` after a failure.
-    pub root: Option<ContentDigest>,
-    /// The reason of a failure.
-    pub failure: Arc<str>,
 }
 
 impl Chain {
@@ -230,23 +219,5 @@ impl JobSpec {
     /// Returns the chain for a change, and creates it if necessary.
     pub fn chain_mut(&mut self) -> &mut Chain {
         Arc::make_mut(self.rules.chain.get_or_insert_default())
-    }
-}
-
-impl Object {
-    /// Whether this is a Dataset that apply has made for a job's input.
-    pub fn is_job_input(&self) -> bool {
-        self.dataset().is_some() && JobInput::is_dataset_name(&self.key.name) && self.document.body.is_empty()
-    }
-
-    /// Whether this is a Dataset without a document, which users cannot change.
-    pub fn is_derived_dataset(&self) -> bool {
-        self.is_model_version() || self.is_job_input()
-    }
-
-    /// Returns the dependencies that an unfinished job still waits for.
-    pub fn awaited_jobs(&self) -> impl Iterator<Item = &Dependency> {
-        let unfinished = self.job().filter(|job| !job.is_finished());
-        unfinished.into_iter().flat_map(|job| job.spec.unmet_dependencies())
     }
 }

@@ -22,6 +22,7 @@ mod budget;
 mod burst;
 mod capabilities;
 mod chain;
+mod chained_objects;
 mod checkpoint_dir;
 mod checkpoint_layout;
 mod checkpoint_slots;
@@ -118,7 +119,7 @@ pub use burst::{
     TerminatedMachines, Termination,
 };
 pub use capabilities::{Capabilities, Capability};
-pub use chain::{Chain, Dependency, DependencyStage, Gathered, InputFiles, JobInput, Until};
+pub use chain::{Chain, Dependency, DependencyStage, InputFiles, JobInput, Until};
 pub use checkpoint_dir::{
     CheckpointDir, CheckpointProblem, CheckpointRecord, CheckpointSource, CheckpointWriter, LostWork,
     MeasuredCheckpoint, ReportCheckpoints, SavedProgress, SlotEnd, StoredCheckpoint,
@@ -228,11 +229,11 @@ pub use taint::{Taint, TaintEffect, Toleration};
 pub use time::{DurationMs, TimeMs};
 pub use transfer::{
     DataCopy, DataFetch, DataNeed, DataReport, DataUse, Dataset, DirectData, EarlierVersion, HeldCopy,
-    Prefetch, ReportData, Transfer, TransferNews, TransferOrder, TransferPhase, TransferProgress,
+    Inputs, Prefetch, ReportData, Transfer, TransferNews, TransferOrder, TransferPhase, TransferProgress,
     TransferTask,
 };
 pub use tree::{
-    BucketSource, CommitUpload, Inputs, OpenUpload, Output, OutputDetails, Relay, RemoveTree, Tree,
+    BucketSource, CommitUpload, Gathered, OpenUpload, Output, OutputDetails, Relay, RemoveTree, Tree,
     TreeCommand, TreePurpose,
 };
 pub use workload::{

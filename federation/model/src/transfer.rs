@@ -58,6 +58,13 @@ pub struct DataUse {
     pub digest: ContentDigest,
 }
 
+/// The data that an attempt read.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Inputs {
+    /// The versions of datasets, including those of models.
+    pub data: Vec<DataUse>,
+}
+
 /// One version of a dataset that an assignment needs at its member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DataNeed {

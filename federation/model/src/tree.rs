@@ -8,7 +8,9 @@
 
 use std::sync::Arc;
 
-use crate::{ContentDigest, DurationMs, Epoch, Key, Location, MemberName, Principal, TimeMs, Uid, kinds};
+use crate::{
+    ContentDigest, DurationMs, Epoch, Inputs, Key, Location, MemberName, Principal, TimeMs, Uid, kinds,
+};
 
 /// A tree of files in the store, or the lease of its upload.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -102,13 +104,6 @@ pub struct OutputDetails {
     pub is_kept: crate::Added<bool>,
 }
 
-/// The data that an attempt read.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Inputs {
-    /// The versions of datasets, including those of models.
-    pub data: Vec<crate::DataUse>,
-}
-
 /// A change to the trees.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TreeCommand {
@@ -125,7 +120,18 @@ pub enum TreeCommand {
     /// Records the failure of a pod with a checkpoint folder, or why its checkpoints are missing.
     Checkpoints(crate::ReportCheckpoints),
     /// Gives the joined outputs of a job's pods to the jobs that wait for them.
-    Gathered(crate::Gathered),
+    Gathered(Gathered),
+}
+
+/// The leader's result of joining the outputs of a job's pods.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Gathered {
+    /// The job's uid.
+    pub job_uid: Uid,
+    /// The root of the joined tree; `None` after a failure.
+    pub root: Option<ContentDigest>,
+    /// The reason of a failure.
+    pub failure: Arc<str>,
 }
 
 /// The start of an upload.

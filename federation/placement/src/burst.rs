@@ -13,7 +13,8 @@ use muster_quota::{Choice, Pods, ResourceQuotas, Usage};
 
 use crate::known::member::{Member, takes_jobs};
 use crate::known::view::View;
-use crate::offer::feasible::{Offer, could_ever_fit, offers, resolve, room};
+use crate::offer::feasible::{Offer, could_ever_fit, offers, room};
+use crate::offer::resolve::resolve;
 use crate::packing::fit::fit;
 use crate::packing::typical::Typical;
 use crate::queue::order::Class;

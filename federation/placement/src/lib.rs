@@ -28,6 +28,7 @@ mod request;
 
 pub use burst::{PoolDemand, pool_demand, pool_price};
 pub use cycle::explain::{explain, explain_job, explain_queue, summarize_job};
+pub use cycle::graph::PlannedGraph;
 pub use cycle::plan;
 pub use cycle::prefetch::plan_prefetch;
 pub use known::outcome::PlacementPlan;

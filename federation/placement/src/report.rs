@@ -267,6 +267,18 @@ impl PlacementReport {
         }
     }
 
+    /// Returns the cluster that takes the job now, or else the cheapest one that only makes it wait.
+    pub fn expected_cluster(&self) -> Option<&ClusterReport> {
+        let chosen = self.clusters.iter().find(|cluster| Some(&cluster.name) == self.chosen.as_ref());
+        let possible = self
+            .clusters
+            .iter()
+            .filter(|cluster| cluster.rejected.as_ref().is_none_or(Rejected::is_temporary));
+        let priced = possible.filter_map(|cluster| Some((cluster.quote.as_ref()?, cluster)));
+        let cheapest = priced.min_by_key(|(quote, _)| (quote.is_estimated(), quote.total + quote.ahead));
+        chosen.or(cheapest.map(|(_, cluster)| cluster)).filter(|_| self.verdict != Verdict::Never)
+    }
+
     /// The reason of each cluster that does not take it now.
     pub fn reasons(&self) -> impl Iterator<Item = (&MemberName, &Rejected)> {
         self.clusters.iter().filter_map(|cluster| Some((&cluster.name, cluster.rejected.as_ref()?)))

@@ -9,12 +9,15 @@ use muster_core::State;
 use muster_model::{Answer, Command, DurationMs, Event, Key, Kind, Rejection, Revision, TimeMs, mutant};
 
 use crate::agenda::Agenda;
-use crate::reconciler::{ChildChange, Reconciler};
+use crate::pipelines::{self, Done, Errand, ErrandId, Runs};
+use crate::reconciler::{ChildChange, Plan, Reconciler};
 use crate::writes::{Uids, Write};
 use crate::{cron_jobs, deployments, groups, inference};
 
-const RECONCILERS: [Reconciler; 5] = [
+const RECONCILERS: [Reconciler; 7] = [
     cron_jobs::RECONCILER,
+    cron_jobs::PIPELINE_RECONCILER,
+    pipelines::RECONCILER,
     groups::RECONCILER,
     deployments::RECONCILER,
     inference::RECONCILER,
@@ -37,6 +40,7 @@ pub struct Driver {
     proposals: u64,
     /// The last pause of each owner whose last plan had a rejected write.
     backoffs: BTreeMap<Key, DurationMs>,
+    runs: Runs,
 }
 
 /// The settings of a [`Driver`].
@@ -57,6 +61,8 @@ pub enum Input<'a> {
     ReadDone { is_confirmed: bool },
     /// The end of [`Output::Propose`]. Without an answer, the command may or may not have been committed.
     ProposalDone { id: ProposalId, answer: Option<Answer> },
+    /// The end of [`Output::Errand`].
+    ErrandDone { id: ErrandId, done: Done },
     /// Time has passed.
     Tick,
 }
@@ -69,6 +75,11 @@ pub enum Output {
     Propose {
         id: ProposalId,
         command: Box<Command>,
+    },
+    /// Read or write files of a PipelineRun.
+    Errand {
+        id: ErrandId,
+        errand: Errand,
     },
     /// Warn the operator that admission refuses a write for this owner.
     Refused {
@@ -124,6 +135,7 @@ impl Driver {
             running: BTreeMap::new(),
             proposals: 0,
             backoffs: BTreeMap::new(),
+            runs: Runs::default(),
         };
         driver.queue_all();
         driver
@@ -138,6 +150,10 @@ impl Driver {
             Input::ReadDone { is_confirmed: false } => self.read = Read::Due { at: now.plus(RETRY) },
             Input::ProposalDone { id, answer } => {
                 outputs.extend(self.proposal_done(id, answer.as_ref(), now))
+            }
+            Input::ErrandDone { id, done } => {
+                self.runs.answer(&id, done);
+                self.queue(id.run);
             }
             Input::Tick => {}
         }
@@ -175,6 +191,7 @@ impl Driver {
     }
 
     fn queue_all(&mut self) {
+        self.runs.touch_all(&self.state);
         for reconciler in RECONCILERS.iter().filter(|reconciler| (reconciler.is_needed)(&self.state)) {
             for owner in self.state.list(&Kind::new(reconciler.owner_kind), None, None) {
                 self.agenda.push(owner.key.clone());
@@ -190,6 +207,7 @@ impl Driver {
             } else if reconciler.watched_kinds.iter().any(|kind| key.is(kind)) {
                 let change = ChildChange { key, old: old.as_deref(), new: new.as_deref() };
                 for owner in (reconciler.affected)(&change, &self.state) {
+                    self.runs.touch(&owner, key);
                     self.queue(owner);
                 }
             }
@@ -209,18 +227,16 @@ impl Driver {
     fn forget(&mut self, owner: &Key) {
         self.agenda.set_timer(owner, None);
         self.backoffs.remove(owner);
+        self.runs.forget(owner);
     }
 
     fn start_plans(&mut self, now: TimeMs, outputs: &mut Vec<Output>) {
         while self.running.len() < RUNNING_MAX {
             let Some(owner) = self.agenda.pop(|owner| is_running(&self.running, owner)) else { return };
-            let Some(object) = self.state.get(&owner) else {
+            let Some(mut plan) = self.plan(&owner, now, outputs) else {
                 self.forget(&owner);
                 continue;
             };
-            let reconciler = RECONCILERS.iter().find(|reconciler| owner.is(reconciler.owner_kind));
-            let reconciler = reconciler.expect("only owners are on the agenda");
-            let mut plan = (reconciler.plan)(object, &self.state, &mut self.uids, now);
             for write in &mut plan.writes {
                 if let Command::Put(put) = &mut write.command {
                     put.drop_claims_below(self.state.feature_level());
@@ -235,6 +251,18 @@ impl Driver {
             }
             outputs.extend(self.propose_first(owner, plan.writes.into(), was_refused, now));
         }
+    }
+
+    /// Returns `None` if the owner is gone.
+    fn plan(&mut self, owner: &Key, now: TimeMs, outputs: &mut Vec<Output>) -> Option<Plan> {
+        let object = self.state.get(owner)?;
+        if let Some((plan, errands)) = self.runs.plan(object, &self.state, &mut self.uids, now) {
+            outputs.extend(errands.into_iter().map(|(id, errand)| Output::Errand { id, errand }));
+            return Some(plan);
+        }
+        let reconciler = RECONCILERS.iter().find(|reconciler| owner.is(reconciler.owner_kind));
+        let reconciler = reconciler.expect("only owners are on the agenda");
+        Some((reconciler.plan)(object, &self.state, &mut self.uids, now))
     }
 
     fn propose_first(
@@ -261,6 +289,8 @@ impl Driver {
             let pause = last.map_or(RETRY, |last| DurationMs(2 * last.0).min(RETRY_MAX));
             self.agenda.advance_timer(&owner, now.plus(pause));
             self.backoffs.insert(owner, pause);
+        } else if self.runs.goes_on(&owner) {
+            self.agenda.push(owner);
         }
     }
 

@@ -92,6 +92,7 @@ impl Hub {
                 });
                 self.step(Input::ProposalDone { id, answer: Some(answer) });
             }
+            Output::Errand { errand, .. } => panic!("{errand:?}"),
             Output::Refused { reason, .. } => self.log.push(format!("refused: {reason}")),
         }
     }
@@ -135,8 +136,15 @@ fn a_hub_without_owners_is_left_alone() {
     assert_eq!(hub.pending, []);
     assert_eq!(
         watched_kinds(&hub.state),
-        [kinds::CRON_JOB, kinds::DEPLOYMENT, kinds::INFERENCE_SERVICE, kinds::LEADER_WORKER_SET]
-            .map(Kind::new)
+        [
+            kinds::CRON_JOB,
+            kinds::DEPLOYMENT,
+            kinds::INFERENCE_SERVICE,
+            kinds::LEADER_WORKER_SET,
+            kinds::PIPELINE_RUN,
+            kinds::PIPELINE_SCHEDULE
+        ]
+        .map(Kind::new)
     );
 }
 

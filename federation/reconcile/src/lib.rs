@@ -7,8 +7,8 @@
 //!     +---------------------------------- the log <-------------------------------+
 //! ```
 //!
-//! An *owner* is a CronJob, LeaderWorkerSet, Deployment or InferenceService, and its *children* are the objects that it
-//! creates. A plan depends only on the state and the time, so a new leader continues without any memory of the last one.
+//! An *owner* is an object such as a CronJob, Deployment or PipelineRun, and its *children* are the objects that it
+//! creates. A plan follows from the stored data and the time, so a new leader continues without any memory of the last one.
 //! This crate has no clock, I/O, randomness, hash maps or floats.
 #![deny(clippy::float_arithmetic)]
 
@@ -21,6 +21,7 @@ mod driver;
 mod groups;
 mod health_checks;
 mod inference;
+mod pipelines;
 mod reconciler;
 mod writes;
 
@@ -32,3 +33,4 @@ mod samples;
 pub use autoscaler::{Autoscaler, Demand};
 pub use deployments::may_disrupt;
 pub use driver::{Config, Driver, Input, Output, ProposalId, watched_kinds};
+pub use pipelines::{Done, Errand, ErrandId, Part, Sketch, sketch};

@@ -1,11 +1,14 @@
 //! Builds the commands that reconcilers propose in the hub's name. Objects pass the same admission as those of users.
 
-use muster_admission::{Author, Base, Refusal, Tracking};
+use std::sync::Arc;
+
+use muster_admission::{Author, Base, PolicySet, Refusal, Tracking, User};
 use muster_core::State;
+use muster_kubeapi::access::Identity;
 use muster_kubeapi::kinds::{StoredKind, render};
 use muster_model::{
-    Answer, Command, Decision, Delete, EventSeverity, Key, Object, Precondition, Principal, Propagation, Put,
-    PutMode, Uid,
+    Answer, Command, Decision, Delete, Document, EventSeverity, Key, Object, Precondition, Principal,
+    Propagation, Put, PutMode, Spec, Uid,
 };
 use serde_json::Value;
 use siphasher::sip128::SipHasher13;
@@ -43,7 +46,7 @@ impl Uids {
     }
 
     /// Returns a UUID of version 4 by RFC 9562, as the API does.
-    fn generate(&mut self) -> Uid {
+    pub fn generate(&mut self) -> Uid {
         self.count += 1;
         let bits = self.hasher.hash(&self.count.to_le_bytes()).as_u128();
         Uid(bits & !(0xf << 76 | 0x3 << 62) | 0x4 << 76 | 0x2 << 62)
@@ -74,6 +77,64 @@ pub fn create(key: Key, manifest: Value, state: &State, uids: &mut Uids) -> Resu
 pub fn replace(old: &Object, changed: Value, state: &State) -> Result<Put, String> {
     let shown = render::value(stored_kind(&old.key), old);
     admit(state, old.key.clone(), changed, Base::Stored { old, shown, is_status_write: false })
+}
+
+/// Checks a new child as if the owner's creator wrote it. Only that user's name is stored, so it is in no group.
+pub fn judge_as_creator(
+    owner: &Object,
+    key: &Key,
+    manifest: Value,
+    state: &State,
+    policies: &mut PolicySet,
+) -> Result<(), String> {
+    if !policies.is_of(state) {
+        *policies = policies.updated(state);
+    }
+    let principal = owner.meta.creator.0.clone().unwrap_or_else(hub);
+    let identity = Identity { name: principal.as_str().to_owned(), groups: Vec::new() }.authenticated();
+    let user = User {
+        identity: &identity,
+        principal,
+        policies: Some(policies),
+        is_administrator: false,
+        is_dry_run: true,
+        object_max_bytes: usize::MAX,
+    };
+    let mut object = manifest;
+    muster_admission::complete_child(state, stored_kind(key), &key.namespace, owner.meta.uid, &mut object);
+    let base = Base::New { uid: owner.meta.uid, idempotency: None };
+    let write = muster_admission::Write {
+        kind: stored_kind(key),
+        key: key.clone(),
+        object,
+        base,
+        tracking: Tracking::None,
+    };
+    muster_admission::admit(state, &Author::User(user), write).result.map(drop).map_err(Refusal::reason)
+}
+
+/// Returns an owner's document with another status.
+pub fn document_with_status(owner: &Object, status: Value) -> Document {
+    let mut body = render::body(owner);
+    body["status"] = status;
+    let text = render::document_of(&body).body;
+    let marked = Document::new("", &text, &owner.key.name, &owner.meta.uid.to_string());
+    Document { metadata: Arc::clone(&owner.document.metadata), ..marked }
+}
+
+/// Stores a new status without admission, so that an owner of an older version keeps the rest of its document.
+pub fn record(owner: &Object, document: Document) -> Command {
+    Command::Put(Box::new(Put {
+        key: owner.key.clone(),
+        mode: if_unchanged(owner),
+        spec: Spec::Opaque,
+        typed_version: owner.meta.typed_version.0,
+        document,
+        finalizers: owner.meta.finalizers.clone(),
+        owners: owner.meta.owners.clone(),
+        principal: hub(),
+        idempotency: None,
+    }))
 }
 
 pub fn if_unchanged(object: &Object) -> PutMode {

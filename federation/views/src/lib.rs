@@ -22,6 +22,7 @@ pub mod names;
 pub mod node_health;
 pub mod node_pools;
 pub mod past;
+pub mod pipelines;
 pub mod plan;
 pub mod pools;
 pub mod prices;

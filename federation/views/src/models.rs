@@ -89,6 +89,7 @@ fn version(key: &Key, model: &Model, version: &ModelVersion, used_by: Vec<String
         registered: version.at.to_string(),
         registered_by: version.by.to_string(),
         lineage: content.lineage.as_ref().map(lineage),
+        pipeline_run: content.pipeline_run.as_ref().map(ToString::to_string),
         used_by,
     }
 }

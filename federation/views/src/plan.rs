@@ -6,7 +6,7 @@ use muster_api::plan::{self, ClusterPlan, JobPlan, PriceLine, Rejection};
 use muster_core::State;
 use muster_kubeapi::kinds::duration_text;
 use muster_model::{Document, DurationMs, JobFiles, Key, PartitionPolicy, TimeMs};
-use muster_placement::{ClusterReport, DeadlineOutlook, PlacementReport, Terms};
+use muster_placement::{ClusterReport, DeadlineOutlook, PlacementReport, Quote, Terms};
 
 use crate::queues;
 use crate::why::progress;
@@ -65,15 +65,17 @@ fn deadline(outlook: &DeadlineOutlook) -> plan::DeadlineOutlook {
     }
 }
 
+pub(crate) fn price_lines(quote: &Quote, now: TimeMs) -> Vec<PriceLine> {
+    let lines = quote.lines.iter().map(|line| PriceLine {
+        kind: line.kind.word().into(),
+        amount: line.amount.to_string(),
+        basis: line.basis.text(now),
+    });
+    lines.collect()
+}
+
 fn cluster(report: &ClusterReport, terms: Terms, now: TimeMs) -> ClusterPlan {
     let fence = report.policy.filter(|policy| policy.partition == PartitionPolicy::Fence);
-    let lines = report.quote.as_ref().map(|quote| {
-        quote.lines.iter().map(|line| PriceLine {
-            kind: line.kind.word().into(),
-            amount: line.amount.to_string(),
-            basis: line.basis.text(now),
-        })
-    });
     let rejected = report.rejected.as_ref();
     ClusterPlan {
         name: report.name.to_string(),
@@ -82,7 +84,7 @@ fn cluster(report: &ClusterReport, terms: Terms, now: TimeMs) -> ClusterPlan {
         partition_policy: report.policy.map(|policy| policy.partition.word().to_owned()),
         fence_after: fence.map(|policy| duration_text(policy.fence_after)),
         total: report.quote.as_ref().map(|quote| quote.total.to_string()),
-        lines: lines.map(Iterator::collect),
+        lines: report.quote.as_ref().map(|quote| price_lines(quote, now)),
         notes: report.notes.clone(),
         rejected: rejected
             .map(|rejected| Rejection { reason: rejected.to_string(), fix: rejected.fix_in(terms) }),

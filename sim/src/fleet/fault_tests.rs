@@ -56,7 +56,7 @@ impl Fleet {
                 Output::Propose { id, command } => {
                     Input::ProposalDone { id, answer: Some(self.commit(*command)) }
                 }
-                Output::Refused { reason, .. } => panic!("{reason}"),
+                other @ (Output::Refused { .. } | Output::Errand { .. }) => panic!("{other:?}"),
             };
             outputs.extend(
                 driver.step(

@@ -4,6 +4,7 @@
 
 #[cfg(test)]
 mod autoscaler_tests;
+pub mod bills;
 #[cfg(test)]
 mod change_tests;
 #[cfg(test)]

@@ -140,7 +140,7 @@ impl ServingFleet {
                 Some(Output::Propose { id, command }) => {
                     Input::ProposalDone { id, answer: Some(self.engine.commit(*command)) }
                 }
-                Some(Output::Refused { reason, .. }) => panic!("{reason}"),
+                Some(other @ (Output::Refused { .. } | Output::Errand { .. })) => panic!("{other:?}"),
             };
         }
         panic!("the reconcilers do not come to rest");

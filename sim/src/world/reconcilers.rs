@@ -51,6 +51,7 @@ impl World {
                     bytes,
                 });
             }
+            Output::Errand { id, .. } => self.checks.fail("scenario", format!("{} needs a store", id.run)),
             Output::Refused { owner, reason } => self.checks.fail("scenario", format!("{owner}: {reason}")),
         }
     }

@@ -19,7 +19,7 @@ pub struct Arrow {
 
 /// Every package of the workspace. The model is the common language, so that all but `consensus` (bytes in, bytes out)
 /// may speak it.
-pub const ARROWS: [Arrow; 33] = [
+pub const ARROWS: [Arrow; 34] = [
     Arrow { from: "muster-commit", to: &[] },
     Arrow { from: "muster-mutant", to: &[] },
     Arrow { from: "muster-model", to: &["muster-mutant"] },
@@ -27,16 +27,17 @@ pub const ARROWS: [Arrow; 33] = [
     Arrow { from: "muster-core", to: &["muster-model", "muster-quota"] },
     Arrow { from: "muster-placement", to: &["muster-model", "muster-quota"] },
     Arrow { from: "muster-devices", to: &["muster-model"] },
-    Arrow { from: "muster-kubeapi", to: &["muster-model", "muster-devices"] },
+    Arrow { from: "muster-kubeapi", to: &["muster-model", "muster-devices", "muster-pipeline"] },
     Arrow { from: "muster-prices", to: &["muster-model", "muster-kubeapi"] },
     Arrow { from: "muster-cel", to: &["muster-model"] },
+    Arrow { from: "muster-pipeline", to: &["muster-model", "muster-cel"] },
     Arrow {
         from: "muster-admission",
         to: &["muster-model", "muster-core", "muster-kubeapi", "muster-devices", "muster-cel"],
     },
     Arrow {
         from: "muster-reconcile",
-        to: &["muster-model", "muster-core", "muster-kubeapi", "muster-admission"],
+        to: &["muster-model", "muster-core", "muster-kubeapi", "muster-admission", "muster-pipeline"],
     },
     Arrow { from: "muster-store", to: &["muster-model", "muster-core"] },
     Arrow { from: "muster-forecast", to: &["muster-model", "muster-core", "muster-placement"] },
@@ -56,6 +57,8 @@ pub const ARROWS: [Arrow; 33] = [
     Arrow {
         from: "muster-views",
         to: &[
+            "muster-reconcile",
+            "muster-pipeline",
             "muster-model",
             "muster-core",
             "muster-quota",
@@ -75,6 +78,7 @@ pub const ARROWS: [Arrow; 33] = [
     Arrow {
         from: "muster-controller",
         to: &[
+            "muster-pipeline",
             "muster-forecast",
             "muster-quota",
             "muster-model",
@@ -113,6 +117,7 @@ pub const ARROWS: [Arrow; 33] = [
     Arrow {
         from: "muster",
         to: &[
+            "muster-pipeline",
             "muster-commit",
             "muster-forecast",
             "muster-traces",
@@ -129,6 +134,7 @@ pub const ARROWS: [Arrow; 33] = [
     Arrow {
         from: "muster-sim",
         to: &[
+            "muster-pipeline",
             "muster-forecast",
             "muster-model",
             "muster-core",
@@ -149,6 +155,7 @@ pub const ARROWS: [Arrow; 33] = [
     Arrow {
         from: "muster-e2e",
         to: &[
+            "muster-pipeline",
             "muster-forecast",
             "muster-traces",
             "muster",
@@ -169,7 +176,8 @@ pub const ARROWS: [Arrow; 33] = [
 ];
 
 /// Crates from outside that a pure package may list: values and containers, nothing that can do I/O.
-pub const PURE_ALLOWED: [&str; 6] = ["imbl", "memchr", "serde_json", "sha2", "siphasher", "thiserror"];
+pub const PURE_ALLOWED: [&str; 7] =
+    ["imbl", "memchr", "serde", "serde_json", "sha2", "siphasher", "thiserror"];
 /// External crates that a pure package may list for its tests.
 pub const PURE_DEV_ALLOWED: [&str; 2] = ["expect-test", "proptest"];
 

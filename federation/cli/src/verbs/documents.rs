@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use muster_controller::manifests::documents::{identity, objects};
+use muster_controller::manifests::documents::{identity, objects, values_of_python};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use serde_saphyr::DuplicateKeyPolicy;
@@ -26,15 +26,29 @@ pub fn documents(text: &str) -> anyhow::Result<Vec<Value>> {
 
 /// Reads the objects of a file; `-` is standard input. An empty file is rejected as a mistake.
 pub fn read(path: &Path) -> anyhow::Result<Vec<Value>> {
-    let name = path.display();
+    objects_in(path, &text_of(path)?)
+}
+
+pub fn text_of(path: &Path) -> Result<String, Failure> {
     let bytes = if path.as_os_str() == "-" {
         read_within_limit(std::io::stdin(), OBJECT_MAX_BYTES)
     } else {
         std::fs::File::open(path).and_then(|file| read_within_limit(file, OBJECT_MAX_BYTES))
     };
-    let text = bytes.and_then(decode).map_err(|error| Failure::input(format!("{name}: {error}")))?;
+    bytes.and_then(decode).map_err(|error| Failure::input(format!("{}: {error}", path.display())))
+}
+
+/// Parses the text of a file that may be a compiled pipeline.
+pub fn values_in(path: &Path, text: &str) -> Result<Vec<Value>, Failure> {
+    let values = values_of_python(text, COPIES_MAX_MIB)
+        .map_err(|error| Failure::input(format!("{}: {error}", path.display())))?;
+    Ok(values.into_iter().filter(|value| !value.is_null()).collect())
+}
+
+pub fn objects_in(path: &Path, text: &str) -> anyhow::Result<Vec<Value>> {
+    let name = path.display();
     // The failure's own message must carry the file, so that its exit code survives.
-    let objects = documents(&text).map_err(|error| Failure::input(format!("{name}: {error}")))?;
+    let objects = documents(text).map_err(|error| Failure::input(format!("{name}: {error}")))?;
     if objects.is_empty() {
         return Err(Failure::input(format!(
             "{name}: no objects in it; each needs apiVersion, kind and metadata.name"

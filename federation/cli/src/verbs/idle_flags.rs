@@ -176,6 +176,11 @@ mod tests {
             apply
             run
             notebook
+            pipeline run
+            pipeline retry
+            pipeline show
+            pipeline list
+            pipeline stop
             retry
             outputs
             new

@@ -14,6 +14,7 @@ use self::follow::{Follower, copy};
 use self::streams::LogStreams;
 use super::hub::HubArgs;
 use super::pick::{WORK, WorkKind};
+use super::pipeline_steps;
 use super::url::{escape, with_query};
 use crate::client::Api;
 use crate::exit::{Exit, Failure};
@@ -21,9 +22,12 @@ use crate::exit::{Exit, Failure};
 /// Arguments of `muster logs`.
 #[derive(Args)]
 pub struct LogsArgs {
-    /// job/NAME, jobset/NAME, or POD
+    /// job/NAME, jobset/NAME, pipelinerun/RUN with --step, or POD
     #[arg(value_name = "job/NAME|POD")]
     what: String,
+    /// The step of a pipelinerun/RUN
+    #[arg(long, value_name = "NAME")]
+    step: Option<String>,
     /// Stream the log until it ends, including a job's later pods
     #[arg(short, long)]
     follow: bool,
@@ -134,8 +138,11 @@ impl LogPart {
 }
 
 /// Prints the log.
-pub async fn run(args: LogsArgs) -> anyhow::Result<Exit> {
+pub async fn run(mut args: LogsArgs) -> anyhow::Result<Exit> {
     let api = args.hub.api()?;
+    if let Some(run) = pipeline_steps::run_name(&args.what, args.step.as_deref())? {
+        args.what = pipeline_steps::job_of(&api, run, args.step.as_deref(), args.follow).await?;
+    }
     let part = LogPart {
         namespace: api.namespace.clone(),
         container: args.container,

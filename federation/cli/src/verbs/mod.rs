@@ -62,6 +62,8 @@ mod notebook;
 mod object_size;
 pub mod output;
 mod pick;
+mod pipeline;
+mod pipeline_steps;
 mod plan;
 mod plan_table;
 mod prices;

@@ -11,6 +11,7 @@ use serde_json::Value;
 use super::hub::HubArgs;
 use super::output::DataFormat;
 use super::pick::WORK;
+use super::pipeline::{self, RunOptions};
 use super::plan_table::{Page, render};
 use super::{documents, output, screen, warnings, workdir};
 use crate::client::Api;
@@ -28,12 +29,14 @@ pub const EXIT_CODES: &str =
 /// Arguments of `muster plan`.
 #[derive(Args)]
 pub struct PlanArgs {
-    /// File with jobs, YAML or JSON; `-` reads standard input
+    /// File with jobs or a compiled pipeline, YAML or JSON; `-` reads standard input
     #[arg(short, long, value_name = "FILE", required = true)]
     filename: Vec<PathBuf>,
     /// Print the hub's answer, with exact amounts, instead of a table
     #[arg(short, long, value_enum)]
     output: Option<DataFormat>,
+    #[command(flatten)]
+    pipeline: RunOptions,
     #[command(flatten)]
     hub: HubArgs,
 }
@@ -42,7 +45,22 @@ pub struct PlanArgs {
 pub async fn run(args: PlanArgs) -> anyhow::Result<Exit> {
     let mut given = Vec::new();
     for file in &args.filename {
-        given.extend(documents::read(file)?);
+        let text = documents::text_of(file)?;
+        let values = documents::values_in(file, &text)?;
+        match &args.filename[..] {
+            _ if !pipeline::is_pipeline(&values) => given.extend(documents::objects_in(file, &text)?),
+            [_] => return pipeline::plan(&args.hub.api()?, values, &args.pipeline, args.output).await,
+            _ => {
+                return Err(Failure::usage(format!(
+                    "{}: a pipeline is planned alone; give only this file",
+                    file.display()
+                ))
+                .into());
+            }
+        }
+    }
+    if args.pipeline != RunOptions::default() {
+        return Err(Failure::usage("the files have no pipeline; leave out the flags for pipelines").into());
     }
     let api = args.hub.api()?;
     let objects = with_placements(given, &api.namespace);

@@ -108,10 +108,11 @@ impl Paint {
     /// Colours a phase, status or role by its meaning.
     pub fn word(self, word: &str) -> String {
         match word {
-            "Complete" | "Running" | "Succeeded" | "Ready" | "leader" | "now" => self.tone(Tone::Good, word),
-            "Failed" | "NotReady" | "Unreachable" | "Unknown" | "Lost" | "Stopped" | "never" => {
-                self.tone(Tone::Bad, word)
+            "Complete" | "Running" | "Succeeded" | "Cached" | "Ready" | "leader" | "now" => {
+                self.tone(Tone::Good, word)
             }
+            "Failed" | "NotReady" | "Unreachable" | "Unknown" | "Lost" | "Stopped" | "Terminated"
+            | "never" => self.tone(Tone::Bad, word),
             "Waiting" | "Queued" | "Reserved" | "Starting" | "Stopping" | "Terminating" | "Suspended"
             | "Pending" | "Cordoned" | "Drained" | "wait" => self.tone(Tone::Warn, word),
             _ => word.to_owned(),

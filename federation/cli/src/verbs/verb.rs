@@ -8,8 +8,8 @@ use super::run::{outputs, retry};
 use super::{
     apply, audit, backup, burst, ca, cancel, chaos, checkpoint, cluster, completion, console, cost, curves,
     dataset, delete, describe, doctor, events, exec, gameday, gateway, get, idle, import, inspect,
-    kubeconfig, logs, lost, model, new, node, notebook, plan, prices, queue, replicas, restore, secrets,
-    services, ssh, status, store, top, upgrade, wait, why,
+    kubeconfig, logs, lost, model, new, node, notebook, pipeline, plan, prices, queue, replicas, restore,
+    secrets, services, ssh, status, store, top, upgrade, wait, why,
 };
 use crate::exit::Exit;
 
@@ -22,6 +22,8 @@ pub enum Verb {
     Run(Box<super::run::RunArgs>),
     /// Start or resume JupyterLab as a job, and forward its port
     Notebook(notebook::NotebookArgs),
+    /// Run, follow, retry and stop Kubeflow pipelines
+    Pipeline(Box<pipeline::PipelineArgs>),
     /// Run the failed indexes of a job again
     Retry(retry::RetryArgs),
     /// Fetch the files that a job's pods wrote to $MUSTER_OUTPUT
@@ -170,6 +172,7 @@ pub async fn run(verb: Verb) -> anyhow::Result<Exit> {
         Verb::Prices(args) => prices::run(args).await,
         Verb::Store(args) => store::run(args).await,
         Verb::Dataset(args) => dataset::run(args).await,
+        Verb::Pipeline(args) => Box::pin(pipeline::run(*args)).await,
         Verb::Model(args) => model::run(args).await,
         Verb::Checkpoint(args) => checkpoint::run(args).await,
         Verb::Replicas(args) => replicas::run(args).await,

@@ -14,6 +14,7 @@ use super::logs::parse_duration;
 use super::pick::JobName;
 use super::screen::{say, warn};
 use super::tracked_job::{Outcome, POLL, TrackedJob, check_outputs};
+use super::{pipeline, pipeline_steps};
 use crate::exit::{Exit, Failure};
 
 /// Shortest time between two progress lines without a terminal.
@@ -25,7 +26,7 @@ const LINE_INTERVAL: Duration = Duration::from_secs(5);
     after_help = "Exit code: 0 if the job completes; 1 if it fails, lacks outputs, is deleted, or outlasts --timeout."
 )]
 pub struct WaitArgs {
-    /// JOB, job/JOB, jobset/JOB, or NAMESPACE/JOB
+    /// JOB, job/JOB, jobset/JOB, NAMESPACE/JOB, or pipelinerun/RUN
     #[arg(value_name = "JOB")]
     job: String,
     /// Stop waiting after this time, such as 90s or 2h; the job keeps running
@@ -38,12 +39,22 @@ pub struct WaitArgs {
 /// Waits for the job's end.
 pub async fn run(args: WaitArgs) -> anyhow::Result<Exit> {
     let api = args.hub.api()?;
+    let limit = args.timeout.unwrap_or(Duration::MAX);
+    if let Some(run) = pipeline_steps::run_name(&args.job, None)? {
+        let late = |_| {
+            Failure::negative(format!(
+                "run {run} has not ended after {} s; see `muster pipeline show {run}`",
+                limit.as_secs()
+            ))
+        };
+        tokio::time::timeout(limit, pipeline::follow(&api, run)).await.map_err(late)??;
+        return Ok(Exit::Done);
+    }
     let name = JobName::parse(&args.job, &api.namespace);
     if name.name.is_empty() {
         return Err(Failure::usage("the job's name is missing; write job/NAME").into());
     }
     let mut job = TrackedJob::find(api, name).await?;
-    let limit = args.timeout.unwrap_or(Duration::MAX);
     let outcome = tokio::time::timeout(limit, show_progress(&mut job)).await.map_err(|_| {
         let (name, arguments) = (&job.name.name, job.name.arguments());
         let seconds = limit.as_secs();

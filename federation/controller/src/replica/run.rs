@@ -151,7 +151,6 @@ fn start_upkeep(config: &ControllerConfig, hub: &Hub, vault: &Vault, cancel: &Ca
     tokio::spawn(compare_clocks(hub.clone(), cancel.clone()));
     hub.spawn_duty(cancel, upgrade);
     hub.spawn_duty(cancel, maintain_access);
-    hub.spawn_duty(cancel, reconcile);
     hub.spawn_duty(cancel, resolve_claims);
     hub.spawn_duty(cancel, reclaim_idle);
     let vault = vault.clone();
@@ -276,6 +275,8 @@ impl Edges {
         let uploads = store::start(config, hub, &vault, cancel)?;
         let store = Arc::clone(&uploads.store);
         hub.spawn_duty(cancel, move |_| change_replicas(Arc::clone(&store)));
+        let of_pipelines = Arc::clone(&uploads);
+        hub.spawn_duty(cancel, move |hub| reconcile(hub, Arc::clone(&of_pipelines)));
         let of_gathering = Arc::clone(&uploads);
         hub.spawn_duty(cancel, move |hub| gather_outputs(hub, Arc::clone(&of_gathering)));
         let (mirrors, streams, execs) = (Arc::<Mirrors>::default(), Streams::default(), Execs::default());

@@ -7,6 +7,7 @@ pub mod backups;
 pub mod claims;
 pub mod clocks;
 pub mod credential_refresh;
+mod errands;
 pub mod gatherings;
 pub mod health;
 pub mod history_fetch;

@@ -2,6 +2,7 @@
 //!
 //! Changes are fetched by revision, and a notification only ends a wait. So no change is lost between two waits.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -12,16 +13,19 @@ use muster_model::{Answer, Event, Revision};
 use muster_proto::log::level_of;
 use muster_reconcile::{Config, Driver, Input, Output, watched_kinds};
 
+use super::errands::Errands;
 use crate::clock::now;
 use crate::hub::Hub;
 use crate::random::random_id;
+use crate::store::Uploads;
 
 /// The longest wait, so that a step of the clock is noticed.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Runs the reconcilers for one term.
-pub async fn reconcile(hub: Hub) {
+pub async fn reconcile(hub: Hub, uploads: Arc<Uploads>) {
     let hub = &hub;
+    let errands = Errands::new(uploads);
     let mut driver = Driver::new(hub.stale(), Config { seed: random_id(), level_of });
     let mut requests = FuturesUnordered::new();
     let mut input = Input::Tick;
@@ -33,7 +37,7 @@ pub async fn reconcile(hub: Hub) {
         let events = events_between(hub, driver.revision(), &state);
         let mut outputs = driver.step(Input::StateChanged { state, events: events.as_deref() }, now());
         outputs.extend(driver.step(input, now()));
-        requests.extend(outputs.into_iter().map(|output| perform(hub, output)));
+        requests.extend(outputs.into_iter().map(|output| perform(hub, &errands, output)));
 
         let until_timer = driver.next_timer().map_or(WAIT_MAX, |at| Duration::from_millis(at.since(now()).0));
         let changed = select_all(subscriptions.iter_mut().map(|kind| Box::pin(kind.changed())));
@@ -63,7 +67,7 @@ fn events_between(hub: &Hub, after: Revision, state: &State) -> Option<Vec<Event
 }
 
 /// Performs an output, and returns the input that reports its end.
-async fn perform(hub: &Hub, output: Output) -> Input<'static> {
+async fn perform(hub: &Hub, errands: &Errands, output: Output) -> Input<'static> {
     match output {
         Output::Read => {
             let read = hub.linearizable().await;
@@ -82,6 +86,10 @@ async fn perform(hub: &Hub, output: Output) -> Input<'static> {
                 Ok(_) => {}
             }
             Input::ProposalDone { id, answer: answer.ok() }
+        }
+        Output::Errand { id, errand } => {
+            let done = errands.perform(&id.run.namespace, errand).await;
+            Input::ErrandDone { id, done }
         }
         Output::Refused { owner, reason } => {
             tracing::warn!(%owner, reason, "this version would refuse it: its children stay as they are");

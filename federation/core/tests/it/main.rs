@@ -9,6 +9,7 @@ mod checkpoints;
 mod costs;
 mod data_versions;
 mod decisions;
+mod dependencies;
 mod exchanges;
 mod fault_options;
 mod faults;

@@ -8,7 +8,7 @@ use muster_core::State;
 use muster_model::{
     Document, Job, JobPhase, JobSpec, Key, Kind, Meta, Object, Principal, Status, TimeMs, Uid, kinds, mutant,
 };
-use muster_placement::Memory;
+use muster_placement::{Memory, PlannedGraph};
 
 use super::forecast::{Forecast, Outlook, Unknown};
 use super::run_times::{RunTime, RunTimes};
@@ -105,6 +105,11 @@ impl Snapshot {
     /// Returns the forecast for a job that would be submitted now.
     pub fn outlook_of(&self, job: &Submission, has_time: &dyn Fn() -> bool) -> Outlook {
         self.try_out(job, self.run_time_of(job), has_time)
+    }
+
+    /// Returns the planner's view of the copy, in which a graph of jobs can be priced.
+    pub fn graph(&self, namespace: &str) -> PlannedGraph {
+        PlannedGraph::new(self.engine.view.clone(), namespace, self.engine.now)
     }
 
     pub(super) fn run_time_of(&self, job: &Submission) -> Option<RunTime> {

@@ -31,7 +31,7 @@ const WORK: [(&str, &str); 14] = [
     ("ray.io", "rayjobs"),
     ("trainer.kubeflow.org", "trainingruntimes trainjobs"),
     ("serving.kserve.io", "inferenceservices"),
-    ("muster.sh", "datasets models placements"),
+    ("muster.sh", "datasets models pipelineruns pipelineschedules placements"),
 ];
 
 /// Given all stored ClusterRoles, returns those that must be created or replaced.
@@ -147,6 +147,7 @@ fn view() -> Vec<Rule> {
         Rule::new(READ, "jobset.x-k8s.io", "jobsets/status"),
         Rule::new(READ, "leaderworkerset.x-k8s.io", "leaderworkersets/status"),
         Rule::new(READ, "kubeflow.org", "pytorchjobs/status"),
+        Rule::new(READ, "muster.sh", "pipelineruns/status pipelineschedules/status"),
         Rule::new(READ, "ray.io", "rayjobs/status"),
         Rule::new(READ, "trainer.kubeflow.org", "trainjobs/status"),
         Rule::new(READ, "muster.sh", "budgets notifiers runs transfers"),

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value};
 use serde_saphyr::granit_parser::{self, Event, Marker, Parser, ScalarStyle, StrInput};
 
-use super::yaml_scalar::scalar;
+use super::yaml_scalar::{Dialect, scalar};
 
 /// Levels of nesting. Stored objects must stay below the 128 levels of the JSON reader.
 const DEPTH_MAX: usize = 100;
@@ -39,7 +39,11 @@ pub struct YamlError {
 ///
 /// # Errors
 /// The text is not YAML, has no form in JSON, or passes a limit.
-pub fn read_yaml(text: &str, copies_max_mib: usize) -> Result<Vec<YamlDocument>, YamlError> {
+pub fn read_yaml(
+    text: &str,
+    copies_max_mib: usize,
+    dialect: Dialect,
+) -> Result<Vec<YamlDocument>, YamlError> {
     let options = granit_parser::options! { emit_comments: false };
     let mut reader = YamlReader {
         parser: Parser::new_from_str_with_options(text.trim_start_matches('\u{feff}'), options),
@@ -48,6 +52,7 @@ pub fn read_yaml(text: &str, copies_max_mib: usize) -> Result<Vec<YamlDocument>,
         duplicates: Vec::new(),
         copied_bytes: 0,
         copies_max_mib,
+        dialect,
     };
     let mut documents = Vec::new();
     loop {
@@ -70,6 +75,7 @@ struct YamlReader<'a> {
     duplicates: Vec<String>,
     copied_bytes: usize,
     copies_max_mib: usize,
+    dialect: Dialect,
 }
 
 impl<'a> YamlReader<'a> {
@@ -101,7 +107,7 @@ impl<'a> YamlReader<'a> {
         check_depth(depth)?;
         let anchor = event.anchor_id();
         let value = match event {
-            Event::Scalar(text, style, _, tag) => scalar(&text, style, tag.as_deref())?,
+            Event::Scalar(text, style, _, tag) => scalar(&text, style, tag.as_deref(), self.dialect)?,
             Event::SequenceStart(..) => self.sequence(depth + 1)?,
             Event::MappingStart(..) => self.mapping(depth + 1)?,
             Event::Alias(id) => {
@@ -213,7 +219,8 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> String {
-        read_yaml(text, 1).map_or_else(|error| error.to_string(), |documents| documents[0].value.to_string())
+        read_yaml(text, 1, Dialect::Kubectl)
+            .map_or_else(|error| error.to_string(), |documents| documents[0].value.to_string())
     }
 
     /// The expected values are the output of `kubectl label --local -o json`, version 1.32.
@@ -238,10 +245,20 @@ mod tests {
     }
 
     #[test]
+    fn texts_that_python_leaves_unquoted_stay_texts() {
+        let yaml = "y: [n, 08, 1e-5, 1.5e3, 0o17, 1.0e-05, 3.0, -2, true, null]";
+        let value = &read_yaml(yaml, 1, Dialect::Python).unwrap()[0].value;
+        assert_eq!(
+            *value,
+            serde_json::json!({"y": ["n", "08", "1e-5", "1.5e3", "0o17", 1e-5, 3.0, -2, true, null]})
+        );
+    }
+
+    #[test]
     fn generated_files_are_read() {
-        assert_eq!(read_yaml(&"---\n# nothing\n".repeat(5_000), 1).unwrap().len(), 5_000);
+        assert_eq!(read_yaml(&"---\n# nothing\n".repeat(5_000), 1, Dialect::Kubectl).unwrap().len(), 5_000);
         let list = format!("- &a x\n{}{}", "- *a\n".repeat(10_000), "- 1\n".repeat(250_000));
-        assert_eq!(read_yaml(&list, 1).unwrap()[0].value[10_000], "x");
+        assert_eq!(read_yaml(&list, 1, Dialect::Kubectl).unwrap()[0].value[10_000], "x");
     }
 
     #[test]

@@ -1,14 +1,31 @@
-//! The type and value of one YAML scalar, by kubectl's rules.
+//! The type and value of one YAML scalar, by the rules of kubectl or of PyYAML.
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Number, Value};
 use serde_saphyr::granit_parser::{ScalarStyle, Tag};
 
+/// The program whose rules decide the type of a scalar without quotes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Dialect {
+    Kubectl,
+    /// PyYAML writes texts such as `y`, `08` and `1e-5` without quotes.
+    Python,
+}
+
 /// Quoted scalars and those with an unknown tag are text.
-pub(super) fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<Value, String> {
+pub(super) fn scalar(
+    text: &str,
+    style: ScalarStyle,
+    tag: Option<&Tag>,
+    dialect: Dialect,
+) -> Result<Value, String> {
     let Some(tag) = tag else {
-        return if style == ScalarStyle::Plain { plain(text) } else { Ok(text.into()) };
+        return match (style, dialect) {
+            (ScalarStyle::Plain, Dialect::Kubectl) => plain(text),
+            (ScalarStyle::Plain, Dialect::Python) => Ok(plain_of_python(text)),
+            _ => Ok(text.into()),
+        };
     };
     let name = tag.suffix_in_namespace("tag:yaml.org,2002:").unwrap_or_default();
     let value = match &*name {
@@ -36,6 +53,19 @@ fn plain(text: &str) -> Result<Value, String> {
         "n" | "N" | "no" | "No" | "NO" | "off" | "Off" | "OFF" | "false" | "False" | "FALSE" => false.into(),
         _ => number(text).map_or_else(|| text.into(), Value::Number),
     })
+}
+
+/// A number needs its usual form, and a fraction and a sign if it has an exponent.
+fn plain_of_python(text: &str) -> Value {
+    let is_usual = text
+        .split_once(['e', 'E'])
+        .is_none_or(|(digits, exponent)| digits.contains('.') && exponent.starts_with(['+', '-']));
+    match plain(text) {
+        Ok(Value::Number(_)) if is_usual => text.parse().map_or_else(|_| text.into(), Value::Number),
+        Ok(Value::Bool(truth)) if text.len() > 1 => truth.into(),
+        Ok(Value::Null) => Value::Null,
+        _ => text.into(),
+    }
 }
 
 fn number(text: &str) -> Option<Number> {

@@ -11,7 +11,7 @@
 //!
 //! ```text
 //! registry
-//! admission_policy, deployment, inference_service
+//! admission_policy, deployment, inference_service, pipeline_run
 //! pods, companions, strict
 //! work
 //! scheduling
@@ -30,6 +30,7 @@ mod fleet;
 pub mod inference_service;
 mod kueue;
 mod limits;
+pub mod pipeline_run;
 mod pods;
 mod registry;
 mod scheduling;

@@ -13,6 +13,7 @@ use super::fleet::{burst_pool, cluster, dataset, gateway, model, node, price_boo
 use super::inference_service;
 use super::kueue;
 use super::limits::{limit_range, resource_quota};
+use super::pipeline_run;
 use super::pods::bare_pod;
 use super::scheduling::{budget, idle_policy, placement, run, scheduling_policy};
 use super::stored::kind::StoredKind;
@@ -54,6 +55,8 @@ pub static ALL: &[&Resource] = &[
     &game_day::KIND.resource,
     &transfer::KIND.resource,
     &model::KIND.resource,
+    &pipeline_run::KIND.resource,
+    &pipeline_run::schedule::KIND.resource,
     &inference_service::KIND.resource,
     &service_account::KIND.resource,
     &signing_request::KIND.resource,
@@ -143,6 +146,8 @@ pub static STORED: &[&StoredKind] = &[
     &game_day::KIND,
     &transfer::KIND,
     &model::KIND,
+    &pipeline_run::KIND,
+    &pipeline_run::schedule::KIND,
     &inference_service::KIND,
     &service_account::KIND,
     &signing_request::KIND,

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::document::read_yaml;
+use crate::document::{Dialect, read_yaml};
 
 /// Parses YAML documents or JSON values, resolving anchors and flattening Lists. Each object has an `apiVersion` and a
 /// `kind`. `copies_max_mib` limits the memory for expanding aliases.
@@ -10,7 +10,7 @@ use crate::document::read_yaml;
 /// # Errors
 /// The place and the reason, for people.
 pub fn objects(text: &str, copies_max_mib: usize) -> Result<Vec<Value>, String> {
-    let documents = parse(text.trim_start_matches('\u{feff}'), copies_max_mib)?;
+    let documents = parse(text, copies_max_mib, Dialect::Kubectl)?;
     let mut objects = Vec::new();
     for (i, document) in documents.into_iter().enumerate().filter(|(_, document)| !document.is_null()) {
         flatten(document, &format!("document {}", i + 1), &mut objects)?;
@@ -18,14 +18,24 @@ pub fn objects(text: &str, copies_max_mib: usize) -> Result<Vec<Value>, String> 
     Ok(objects)
 }
 
-fn parse(text: &str, copies_max_mib: usize) -> Result<Vec<Value>, String> {
+/// Like [`objects`], for the documents of any form that a Python program has written.
+///
+/// # Errors
+/// The place and the reason, for people.
+pub fn values_of_python(text: &str, copies_max_mib: usize) -> Result<Vec<Value>, String> {
+    parse(text, copies_max_mib, Dialect::Python)
+}
+
+fn parse(text: &str, copies_max_mib: usize, dialect: Dialect) -> Result<Vec<Value>, String> {
+    let text = text.trim_start_matches('\u{feff}');
     // Try JSON first, because its surrogate pair escapes are not valid YAML. Invalid JSON may still be flow-style YAML.
     if text.trim_start().starts_with(['{', '['])
         && let Ok(values) = serde_json::Deserializer::from_str(text).into_iter().collect()
     {
         return Ok(values);
     }
-    let documents = read_yaml(text, copies_max_mib).map_err(|error| with_advice(error.to_string()))?;
+    let documents =
+        read_yaml(text, copies_max_mib, dialect).map_err(|error| with_advice(error.to_string()))?;
     Ok(documents.into_iter().map(|document| document.value).collect())
 }
 
@@ -62,6 +72,9 @@ fn flatten(document: Value, place: &str, objects: &mut Vec<Value>) -> Result<(),
 pub fn identity<'a>(document: &'a Value, place: &str) -> Result<(&'a str, &'a str), String> {
     if !document.is_object() {
         return Err(format!("{place}: not an object; write `apiVersion:`, `kind:`, `metadata:` ..."));
+    }
+    if document.get("pipelineInfo").is_some() {
+        return Err(format!("{place}: this is a compiled pipeline; start it with `muster pipeline run`"));
     }
     let field = |name: &str, example: &str| {
         let missing = || format!("{place}: {name}: missing; write it as in `{name}: {example}`");

@@ -6,7 +6,8 @@ use muster_model::{Attempt, Exchange, JobSpec, Key, PodClaim, Requirement};
 
 use super::{Cycle, MAX_JOBS, Precedence};
 use crate::known::member::{Member, takes_jobs};
-use crate::offer::feasible::{gang, offers, resolve_running, usage};
+use crate::offer::feasible::{gang, offers, usage};
+use crate::offer::resolve::resolve_running;
 use crate::queue::order::Bucket;
 use crate::queue::position::Position;
 use crate::request::application::within_charge;

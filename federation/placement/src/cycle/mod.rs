@@ -3,6 +3,7 @@
 mod admission;
 mod exchange;
 pub mod explain;
+pub mod graph;
 pub mod prefetch;
 mod relocate;
 mod reserve;
@@ -29,7 +30,8 @@ use self::spread::Spreading;
 use crate::known::member::{Member, takes_jobs};
 use crate::known::outcome::PlacementPlan;
 use crate::known::view::View;
-use crate::offer::feasible::{Offer, could_ever_fit, gang, offers, resolve, soft_taints, usage};
+use crate::offer::feasible::{Offer, could_ever_fit, gang, offers, soft_taints, usage};
+use crate::offer::resolve::resolve;
 use crate::offer::score::{Crowding, Rank, Score};
 use crate::packing::fit::Fit;
 use crate::packing::packer::{Packer, Share};

@@ -6,7 +6,7 @@ use muster_model::{Assignment, JobSpec, Key};
 use muster_quota::Pods;
 
 use super::{Cycle, Priced};
-use crate::offer::feasible::resolve;
+use crate::offer::resolve::resolve;
 use crate::reason::rejected::Rejected;
 use crate::request::demand::Demand;
 

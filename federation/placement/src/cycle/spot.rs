@@ -12,7 +12,7 @@ use super::relocate::is_covered;
 use super::{Cycle, Precedence, Priced};
 use crate::offer::cost::Quote;
 use crate::offer::deadline::{Move, Pace};
-use crate::offer::feasible::resolve;
+use crate::offer::resolve::resolve;
 use crate::packing::usage::GpuUse;
 use crate::queue::order::Bucket;
 use crate::queue::position::Position;

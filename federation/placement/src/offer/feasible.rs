@@ -5,14 +5,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use muster_model::{
-    Capability, GpuModel, GrantPolicy, JobSpec, NodeFree, NodeShape, Nodes, PartitionPolicy, PriceClass,
-    Readiness, Resources, SpotUse, Taint, TaintEffect, TimeMs, level,
+    Capability, GpuModel, GrantPolicy, NodeFree, NodeShape, Nodes, PartitionPolicy, PriceClass, Readiness,
+    Resources, SpotUse, Taint, TaintEffect, TimeMs, level,
 };
 
-use super::ahead::look_ahead;
 use super::cost::Quote;
 use super::deadline;
-use super::devices::check_claims;
 use super::health::check_excluded_gpus;
 use super::node_subsets::{NodeSubset, one_value, subsets, taint_on_gpus};
 use crate::known::member::Member;
@@ -66,32 +64,6 @@ const FILTERS: [Filter; 14] = [
     supports_files,
 ];
 
-/// Resolves the requirements of a job that wants to start, unless its claims hold it or its namespace's budget is used up.
-pub fn resolve(view: &View, namespace: &str, spec: &Arc<JobSpec>) -> Result<Demand, Rejected> {
-    check_claims(view, namespace, spec)?;
-    let mut budgets = view.quotas().budgets(namespace).filter(|_| !muster_model::mutant!(budgets_ignored));
-    match budgets.find(|(_, budget)| budget.is_exhausted()) {
-        Some((key, budget)) => Err(Rejected::Budget(Arc::clone(&key.name), *budget)),
-        None => resolve_running(view, namespace, spec),
-    }
-}
-
-/// Resolves a job's requirements. `Fence` falls back to `Keep` if members are suitable but none of them can fence, since
-/// the job would otherwise wait forever.
-pub fn resolve_running(view: &View, namespace: &str, spec: &Arc<JobSpec>) -> Result<Demand, Rejected> {
-    let mut demand = Demand::new(view, namespace, spec)?;
-    demand.ahead = look_ahead(view, &demand).map(Arc::new);
-    if demand.is_paced() {
-        demand.hourly = lowest_prices(view, &demand);
-    }
-    let has_home = |demand: &Demand| view.members().any(|(_, member)| is_suitable(demand, member));
-    if demand.options.partition_policy != Some(PartitionPolicy::Fence) || has_home(&demand) {
-        return Ok(demand);
-    }
-    let unfenced = Demand { unfenced: true, ..demand.clone() };
-    Ok(if has_home(&unfenced) { unfenced } else { demand })
-}
-
 /// The ways to run a job at a member, whether it has room now or not.
 pub fn offers(
     prices: &Prices,
@@ -120,7 +92,7 @@ pub fn offers(
     }
 }
 
-fn lowest_prices(view: &View, demand: &Demand) -> LowestPrices {
+pub(super) fn lowest_prices(view: &View, demand: &Demand) -> LowestPrices {
     let mut lowest = LowestPrices::default();
     for member in view.possible_members().filter(|member| is_suitable(demand, member)) {
         let prices = ways(demand, member).into_iter().flat_map(|(uses, _)| uses).filter_map(|gpus| {
@@ -136,7 +108,7 @@ fn lowest_prices(view: &View, demand: &Demand) -> LowestPrices {
 }
 
 /// Whether a member meets a job's requirements, ignoring cost and current usage.
-fn is_suitable(demand: &Demand, member: &Member) -> bool {
+pub(super) fn is_suitable(demand: &Demand, member: &Member) -> bool {
     let Ok((uses, subsets)) = ways(demand, member) else { return false };
     let nodes = &member.cluster().status.nodes;
     let fits = |gpus, subset| match fits_a_node(gpus, nodes, subset) {

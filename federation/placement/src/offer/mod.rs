@@ -9,4 +9,5 @@ mod devices;
 pub mod feasible;
 pub mod health;
 pub mod node_subsets;
+pub mod resolve;
 pub mod score;

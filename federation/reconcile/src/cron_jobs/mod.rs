@@ -1,8 +1,9 @@
-//! The reconciler of CronJobs: `plan` decides, and `reconciler` turns its steps into commands.
+//! The reconciler of CronJobs and PipelineSchedules: `plan` decides, and `reconciler` turns its steps into commands.
 
+mod child_kind;
 mod plan;
 mod reconciler;
 #[cfg(test)]
 mod tests;
 
-pub use reconciler::RECONCILER;
+pub use reconciler::{PIPELINE_RECONCILER, RECONCILER};

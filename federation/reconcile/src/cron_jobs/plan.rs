@@ -1,14 +1,17 @@
-//! Decides a CronJob's next action, by the rules of Kubernetes' CronJob controller.
+//! Decides a CronJob's next action, by the rules of Kubernetes' CronJob controller. A PipelineSchedule has the same rules.
 //!
 //! A Job carries its start time, and the status is computed from the Jobs. A leader that fails between creating a Job and
 //! recording it therefore loses nothing. The status is stored before any Job is deleted, so that no start is repeated.
 
 use std::sync::Arc;
 
-use muster_kubeapi::kinds::cron_job::{KIND, Timetable, job_for, local_text, scheduled_at, zone};
+use muster_kubeapi::kinds::cron_job::{Timetable, local_text, scheduled_at, zone};
 use muster_kubeapi::kinds::{parse_time, render};
-use muster_model::{Document, DurationMs, EventSeverity, Finish, JobPhase, Object, TimeMs, mutant};
+use muster_model::{Document, DurationMs, EventSeverity, Object, TimeMs, mutant};
 use serde_json::{Value, json};
+
+use super::child_kind::{ChildKind, end_of, start_of};
+use crate::writes;
 
 /// Unfinished Jobs of one CronJob. Further starts are skipped, so that a full fleet does not grow the queue forever.
 pub(super) const ACTIVE_MAX: usize = 1_000;
@@ -39,6 +42,7 @@ pub struct CronPlan {
 /// A CronJob and the Jobs that it owns.
 struct Planner<'a> {
     cron_job: Value,
+    child: &'static ChildKind,
     jobs: Vec<&'a Arc<Object>>,
     /// The unfinished Jobs that the schedule created.
     active: Vec<&'a Arc<Object>>,
@@ -48,11 +52,13 @@ struct Planner<'a> {
 pub fn cron_plan(object: &Object, jobs: &[Arc<Object>], now: TimeMs) -> CronPlan {
     let jobs: Vec<_> = jobs.iter().filter(|job| job.meta.deletion.is_none()).collect();
     let active =
-        jobs.iter().copied().filter(|job| finish(job).is_none() && scheduled_at(job).is_some()).collect();
-    let planner = Planner { cron_job: render::value(&KIND, object), jobs, active };
+        jobs.iter().copied().filter(|job| end_of(job).is_none() && scheduled_at(job).is_some()).collect();
+    let child = ChildKind::of(&object.key);
+    let planner = Planner { cron_job: render::value(child.owner, object), child, jobs, active };
     let status = planner.status();
     if status != planner.cron_job["status"] {
-        let steps = std::iter::once(record(object, status)).chain(planner.newly_finished());
+        let steps = std::iter::once(CronStep::Record(writes::document_with_status(object, status)))
+            .chain(planner.newly_finished());
         return CronPlan { steps: steps.collect(), next: None };
     }
     let mut plan = CronPlan { steps: planner.surplus_history(), next: None };
@@ -76,7 +82,7 @@ impl Planner<'_> {
     fn status(&self) -> Value {
         let old = &self.cron_job["status"];
         let starts = self.jobs.iter().filter_map(|job| scheduled_at(job));
-        let successes = self.jobs.iter().filter_map(|job| finish(job)).filter(|end| end.failure.is_none());
+        let successes = self.jobs.iter().filter_map(|job| end_of(job)).filter(|end| !end.has_failed);
         let mut status = json!({});
         for (field, newest) in
             [("lastScheduleTime", starts.max()), ("lastSuccessfulTime", successes.map(|end| end.at).max())]
@@ -96,7 +102,7 @@ impl Planner<'_> {
     fn newly_finished(&self) -> impl Iterator<Item = CronStep> {
         let recorded = self.cron_job["status"]["active"].as_array().map(Vec::as_slice).unwrap_or_default();
         self.jobs.iter().filter(|job| recorded.contains(&reference(job))).filter_map(|job| {
-            let condition = if finish(job)?.failure.is_none() { "Complete" } else { "Failed" };
+            let condition = if end_of(job)?.has_failed { "Failed" } else { "Complete" };
             let message = format!("Saw completed job: {}, condition: {condition}", job.key.name);
             Some(CronStep::Note { severity: EventSeverity::Normal, reason: "SawCompletedJob", message })
         })
@@ -105,16 +111,16 @@ impl Planner<'_> {
     /// Deletes the finished Jobs beyond the history limits, those that started first.
     fn surplus_history(&self) -> Vec<CronStep> {
         let mut steps = Vec::new();
-        for (limit, has_failed) in [("successfulJobsHistoryLimit", false), ("failedJobsHistoryLimit", true)] {
+        for (limit, has_failed) in self.child.history_limits.into_iter().zip([false, true]) {
             let kept = self.cron_job["spec"][limit]
                 .as_u64()
                 .and_then(|n| usize::try_from(n).ok())
                 .unwrap_or(usize::MAX);
             let mut finished = self.jobs.clone();
-            finished.retain(|job| finish(job).is_some_and(|end| end.failure.is_some() == has_failed));
+            finished.retain(|job| end_of(job).is_some_and(|end| end.has_failed == has_failed));
             // Members delete their copies of the outputs together with the Job.
-            finished.retain(|job| job.job().is_some_and(|job| job.missing_outputs.is_empty()));
-            finished.sort_by_key(|job| job.job().and_then(|job| job.start_time).unwrap_or(TimeMs(u64::MAX)));
+            finished.retain(|job| job.job().is_none_or(|job| job.missing_outputs.is_empty()));
+            finished.sort_by_key(|job| start_of(job));
             finished.truncate(finished.len().saturating_sub(kept));
             steps.extend(finished.into_iter().map(|job| CronStep::Delete(Arc::clone(job))));
         }
@@ -123,7 +129,8 @@ impl Planner<'_> {
 
     /// Starts the Job that is due, or says why not. Earlier missed starts are never made up for.
     fn start(&self, due: TimeMs, now: TimeMs, has_missed_many: bool) -> Vec<CronStep> {
-        let (spec, job) = (&self.cron_job["spec"], job_for(&self.cron_job, due));
+        let (spec, job) = (&self.cron_job["spec"], (self.child.manifest)(&self.cron_job, due));
+        let word = self.child.word;
         let warning =
             |reason, message: String| CronStep::Note { severity: EventSeverity::Warning, reason, message };
         let deadline =
@@ -141,9 +148,9 @@ impl Planner<'_> {
         let mut steps = Vec::new();
         match spec["concurrencyPolicy"].as_str() {
             Some("Forbid") if !self.active.is_empty() => {
-                let message =
-                    "No Job is started while one is active, because the concurrency policy is Forbid"
-                        .to_owned();
+                let message = format!(
+                    "No {word} is started while one is active, because the concurrency policy is Forbid"
+                );
                 return vec![CronStep::Note {
                     severity: EventSeverity::Normal,
                     reason: "JobAlreadyActive",
@@ -153,7 +160,7 @@ impl Planner<'_> {
             Some("Replace") => steps.extend(self.active.iter().map(|job| CronStep::Delete(Arc::clone(job)))),
             _ if self.active.len() >= ACTIVE_MAX => {
                 let message = format!(
-                    "A start was skipped: {ACTIVE_MAX} Jobs are unfinished; set spec.concurrencyPolicy"
+                    "A start was skipped: {ACTIVE_MAX} {word}s are unfinished; set spec.concurrencyPolicy"
                 );
                 return vec![warning("TooManyActiveJobs", message)];
             }
@@ -176,21 +183,10 @@ fn has_missed_many(timetable: &Timetable, previous: TimeMs, due: TimeMs) -> bool
     timetable.next_after(first).is_some_and(|second| due.since(first).0 / second.since(first).0 >= MISSED_MAX)
 }
 
-fn record(cron_job: &Object, status: Value) -> CronStep {
-    let mut body = render::body(cron_job);
-    body["status"] = status;
-    let text = render::document_of(&body).body;
-    let marked = Document::new("", &text, &cron_job.key.name, &cron_job.meta.uid.to_string());
-    CronStep::Record(Document { metadata: Arc::clone(&cron_job.document.metadata), ..marked })
-}
-
 fn reference(job: &Object) -> Value {
-    json!({"apiVersion": "batch/v1", "kind": "Job", "namespace": &*job.key.namespace, "name": &*job.key.name,
+    let child = ChildKind::of(&job.key);
+    json!({"apiVersion": child.api_version, "kind": child.word, "namespace": &*job.key.namespace, "name": &*job.key.name,
         "uid": job.meta.uid.to_string()})
-}
-
-fn finish(job: &Object) -> Option<&Finish> {
-    if let JobPhase::Finished(finish) = &job.job()?.phase { Some(finish) } else { None }
 }
 
 fn time(text: &Value) -> Option<TimeMs> {

@@ -6,11 +6,9 @@
 use std::sync::Arc;
 
 use muster_core::State;
-use muster_kubeapi::kinds::cron_job::KIND;
-use muster_model::{
-    Answer, Command, Document, EventSeverity, Job, Key, Object, Put, Spec, TimeMs, kinds, level,
-};
+use muster_model::{Answer, Command, EventSeverity, Key, Object, TimeMs, kinds, level};
 
+use super::child_kind::{ChildKind, end_of};
 use super::plan::{CronPlan, CronStep, cron_plan};
 use crate::reconciler::{ChildChange, Plan, Reconciler};
 use crate::writes::{self, Uids, Write, failed_creation, note};
@@ -23,17 +21,19 @@ pub const RECONCILER: Reconciler = Reconciler {
     plan,
 };
 
+pub const PIPELINE_RECONCILER: Reconciler =
+    Reconciler { owner_kind: kinds::PIPELINE_SCHEDULE, watched_kinds: &[kinds::PIPELINE_RUN], ..RECONCILER };
+
 fn affected(change: &ChildChange<'_>, _: &State) -> Vec<Key> {
-    let facts = |job: &Object| {
-        (job.job().is_some_and(Job::is_finished), job.meta.deletion.is_some(), job.meta.owners.len())
-    };
+    let facts = |job: &Object| (end_of(job).is_some(), job.meta.deletion.is_some(), job.meta.owners.len());
     if change.old.map(facts) == change.new.map(facts) {
         return Vec::new();
     }
+    let kind = ChildKind::of(change.key).owner;
     let owners = change.old.into_iter().chain(change.new).flat_map(|job| &job.meta.owners);
     owners
-        .filter(|owner| *owner.kind == *KIND.resource.kind)
-        .map(|owner| Key::new(kinds::CRON_JOB, &change.key.namespace, &owner.name))
+        .filter(|owner| *owner.kind == *kind.resource.kind)
+        .map(|owner| Key::new(kind.model_kind().as_str(), &change.key.namespace, &owner.name))
         .collect()
 }
 
@@ -57,7 +57,8 @@ fn plan(cron_job: &Object, state: &State, uids: &mut Uids, now: TimeMs) -> Plan 
 
 /// Any user can name any owner, so only Jobs of the CronJob's own namespace count.
 fn jobs_of(cron_job: &Object, state: &State) -> Vec<Arc<Object>> {
-    let is_its_job = |key: &&Key| key.is(kinds::JOB) && key.namespace == cron_job.key.namespace;
+    let kind = ChildKind::of(&cron_job.key).kind;
+    let is_its_job = |key: &&Key| key.is(kind) && key.namespace == cron_job.key.namespace;
     state.dependents(cron_job.meta.uid).filter(is_its_job).filter_map(|key| state.load(key)).collect()
 }
 
@@ -68,33 +69,18 @@ fn write_of(step: CronStep, cron_job: &Object, state: &State, uids: &mut Uids) -
     Ok(match step {
         CronStep::Note { severity, reason, message } => Write::of(note(key, severity, reason, &message)),
         CronStep::Delete(job) => Write::of(if_unchanged(writes::delete(&job))),
-        CronStep::Record(document) => Write::of(if_unchanged(record(cron_job, document))),
+        CronStep::Record(document) => Write::of(if_unchanged(writes::record(cron_job, document))),
         CronStep::Create(job) => {
-            let put = writes::create(writes::key_of(kinds::JOB, &job), job, state, uids)?;
+            let put = writes::create(writes::key_of(ChildKind::of(key).kind, &job), job, state, uids)?;
             Write { command: if_unchanged(Command::Put(Box::new(put))), report: report_creation }
         }
     })
 }
 
-/// Stores a new status without admission, so that a CronJob of an older version keeps the rest of its document.
-fn record(cron_job: &Object, document: Document) -> Command {
-    Command::Put(Box::new(Put {
-        key: cron_job.key.clone(),
-        mode: writes::if_unchanged(cron_job),
-        spec: Spec::Opaque,
-        typed_version: cron_job.meta.typed_version.0,
-        document,
-        finalizers: cron_job.meta.finalizers.clone(),
-        owners: cron_job.meta.owners.clone(),
-        principal: writes::hub(),
-        idempotency: None,
-    }))
-}
-
 fn report_creation(cron_job: &Key, answer: &Answer) -> Option<Command> {
     match answer {
         Answer::Stored(job) => {
-            let message = format!("Created job {}", job.key.name);
+            let message = format!("Created {} {}", ChildKind::of(cron_job).word.to_lowercase(), job.key.name);
             Some(note(cron_job, EventSeverity::Normal, "SuccessfulCreate", &message))
         }
         Answer::Rejected(why) => Some(failed_creation(cron_job, &why.to_string())),

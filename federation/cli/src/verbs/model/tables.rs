@@ -66,6 +66,7 @@ pub fn lineage(name: &str, version: &ModelVersion) -> String {
         ("Registered", format!("{} by {}", version.registered, harmless(&version.registered_by))),
         ("From", source(version)),
     ];
+    lines.extend(version.pipeline_run.as_ref().map(|run| ("Pipeline run", format!("pipelinerun/{run}"))));
     if let Some(lineage) = &version.lineage {
         let datasets =
             lineage.datasets.iter().map(|data| format!("{} {} ({})", data.name, data.version, data.digest));
@@ -82,9 +83,10 @@ pub fn lineage(name: &str, version: &ModelVersion) -> String {
 }
 
 fn source(version: &ModelVersion) -> String {
-    match &version.lineage {
-        Some(lineage) => format!("{}/{}", lineage.kind.to_lowercase(), lineage.job),
-        None => harmless(version.url.as_deref().unwrap_or("a folder")),
+    match (&version.lineage, &version.pipeline_run) {
+        (Some(lineage), _) => format!("{}/{}", lineage.kind.to_lowercase(), lineage.job),
+        (None, Some(run)) => format!("pipelinerun/{run}"),
+        (None, None) => harmless(version.url.as_deref().unwrap_or("a folder")),
     }
 }
 

@@ -25,6 +25,7 @@ use crate::verbs::grid::grid;
 use crate::verbs::hub::HubArgs;
 use crate::verbs::output::DataFormat;
 use crate::verbs::pick::JobName;
+use crate::verbs::pipeline_steps;
 use crate::verbs::screen::{self, harmless, warn};
 use crate::verbs::tracked_job::{Outcome, TrackedJob, check_outputs, outcome};
 use muster_controller::manifests::indexes::Indexes;
@@ -32,9 +33,12 @@ use muster_controller::manifests::indexes::Indexes;
 /// Arguments of `muster outputs`.
 #[derive(Args)]
 pub struct OutputsArgs {
-    /// JOB, job/JOB, jobset/JOB, or NAMESPACE/JOB
+    /// JOB, job/JOB, jobset/JOB, NAMESPACE/JOB, or pipelinerun/RUN
     #[arg(value_name = "JOB")]
     job: String,
+    /// The step of a pipelinerun/RUN
+    #[arg(long, value_name = "NAME")]
+    step: Option<String>,
     /// Folder for the files, with one folder per pod if there are several [default: JOB-outputs]
     #[arg(long, value_name = "DIR")]
     to: Option<PathBuf>,
@@ -75,7 +79,23 @@ pub struct Outputs {
 }
 
 /// Fetches, lists or removes the outputs.
-pub async fn run(args: OutputsArgs) -> anyhow::Result<Exit> {
+pub async fn run(mut args: OutputsArgs) -> anyhow::Result<Exit> {
+    let Some(run) = pipeline_steps::run_name(&args.job, args.step.as_deref())? else {
+        return of_job(args).await;
+    };
+    let api = args.hub.api()?;
+    let only_fetches = !(args.follow || args.remove || args.earlier || args.checkpoint || args.list)
+        && args.output.is_none();
+    if args.step.is_none() && only_fetches {
+        let folder = args.to.clone().unwrap_or_else(|| format!("{run}-outputs").into());
+        Box::pin(pipeline_steps::fetch_outputs(&api, run, &folder)).await?;
+        return Ok(Exit::Done);
+    }
+    args.job = pipeline_steps::job_of(&api, run, args.step.as_deref(), args.follow).await?;
+    of_job(args).await
+}
+
+async fn of_job(args: OutputsArgs) -> anyhow::Result<Exit> {
     let mut api = args.hub.api()?;
     let name = JobName::parse(&args.job, &api.namespace);
     if name.name.is_empty() || name.name.contains('/') {

@@ -9,7 +9,7 @@ use muster_kubeapi::status::Status;
 use muster_model::{Command, Key, Kind, Put, Uid, kinds};
 use muster_proto::log::level_of;
 
-use super::lookup;
+use super::{lookup, pipeline_rights};
 use crate::api::access::{authz, escalation, secret_use};
 use crate::api::http::call::{Call, check_level};
 use crate::blocking;
@@ -149,7 +149,9 @@ async fn check_rights(
     if is_role_or_binding(&put.key) {
         return Box::pin(escalation::check(call, action, &put.key, &render::tree(&body()))).await;
     }
-    if resource.quirks.child_jobs.is_some() {
+    if put.key.is(kinds::PIPELINE_RUN) || put.key.is(kinds::PIPELINE_SCHEDULE) {
+        Box::pin(pipeline_rights::check(call, action, resource, &put.key, render::tree(&body()))).await?;
+    } else if resource.quirks.child_jobs.is_some() {
         Box::pin(secret_use::check_owner(call, action, &body())).await?;
     } else if put.key.work().is_some() || resource.quirks.has_pod_templates {
         secret_use::check(call, action, &body()).await?;

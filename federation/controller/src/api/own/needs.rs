@@ -46,6 +46,9 @@ pub fn of(verb: &Verb) -> Need {
         Verb::StoreUse(namespace) => usage::right(namespace),
         Verb::Results(verb) => outputs::right(&verb.namespace),
         Verb::Models(verb) => return super::models::need(verb),
+        Verb::Pipelines(verb) => return super::pipelines::need(verb),
+        // The body or an id names the namespace, so the handler checks the right.
+        Verb::Kubeflow(_) => return Need::Login(Action::on_path("get", super::kubeflow::PREFIX)),
         Verb::Import(namespace) => imports::right(namespace),
         Verb::Prefetch(namespace, name) => Action::new("update", DATASET).within(namespace).named(name),
         Verb::Review(namespace) => Action::new("plan", JOB).within(namespace),

@@ -51,7 +51,8 @@ pub async fn review(call: &Call, namespace: &str, body: &Bytes) -> Answered {
     let viewer = viewer(call, namespace);
     let mut chained = PlannedChain::new(call.api.hub.stale());
     for (index, job) in jobs.into_iter().enumerate() {
-        let allowed = Box::pin(admit(call, namespace, job, index)).await?;
+        let kind = job["kind"].as_str().and_then(work_kind).unwrap_or(kinds::JOB);
+        let allowed = Box::pin(admit(call, namespace, kind, job, index)).await?;
         warnings.extend(allowed.violations);
         let document = allowed.put.document.clone();
         let (key, spec) = resolved(&call.api.hub.stale(), allowed.put.clone())?;
@@ -154,8 +155,13 @@ fn work_kind(word: &str) -> Option<&'static str> {
 }
 
 /// Admits a job like the dry run of its create. `index` is its position in the body.
-async fn admit(call: &Call, namespace: &str, job: Value, index: usize) -> Result<Allowed, Status> {
-    let kind_name = job["kind"].as_str().and_then(work_kind).unwrap_or(kinds::JOB);
+pub(super) async fn admit(
+    call: &Call,
+    namespace: &str,
+    kind_name: &'static str,
+    job: Value,
+    index: usize,
+) -> Result<Allowed, Status> {
     let kind = StoredKind::of(&Kind::new(kind_name)).ok_or_else(Status::path_not_found)?;
     let encoded = job.to_string();
     let mut object =

@@ -20,11 +20,12 @@ use super::gpu_use::{self, UseVerb};
 use super::idle::{self, IdleVerb};
 use super::models::{self, ModelVerb};
 use super::node_health::{self, NodeVerb};
+use super::pipelines::{self, PipelineVerb};
 use super::replica_set::{self, SetVerb};
 use super::replicas::{all_replicas, own_replica};
 use super::{
-    audit, backups, burst, datasets, declare_lost, event_history, fleet, gateways, history, member_tasks,
-    plans, queues, sealing, upgrades,
+    audit, backups, burst, datasets, declare_lost, event_history, fleet, gateways, history, kubeflow,
+    member_tasks, plans, queues, sealing, upgrades,
 };
 use crate::api::http::call::{Call, parsed};
 use crate::api::http::respond::{self, Answered};
@@ -65,6 +66,10 @@ pub enum Verb {
     Prefetch(String, String),
     /// Models, their versions and their aliases.
     Models(ModelVerb),
+    /// Runs of pipelines.
+    Pipelines(PipelineVerb),
+    /// A path of Kubeflow Pipelines' own API.
+    Kubeflow(Vec<String>),
     /// Status of all replicas.
     Replicas,
     /// Status of this replica.
@@ -197,6 +202,7 @@ pub fn route(method: &Method, path: &str) -> Option<Result<Verb, Status>> {
         ["muster", "v1", "history", stream, segment] => {
             (Verb::Segment(own(stream), own(segment)), Method::GET)
         }
+        ["apis", "v2beta1", rest @ ..] => (Verb::Kubeflow(rest.iter().map(own).collect()), method.clone()),
         ["muster", "v1", rest @ ..] => of_other_modules(method, rest)?,
         _ => return None,
     };
@@ -215,6 +221,7 @@ fn of_other_modules(method: &Method, rest: &[&str]) -> Option<(Verb, Method)> {
         .or_else(|| as_verb(files::route(method, rest), Verb::Files))
         .or_else(|| as_verb(ResultsVerb::route(rest), Verb::Results))
         .or_else(|| as_verb(models::route(method, rest), Verb::Models))
+        .or_else(|| as_verb(pipelines::route(rest), Verb::Pipelines))
         .or_else(|| as_verb(chaos::route(method, rest), Verb::Chaos))
         .or_else(|| as_verb(gpu_use::route(rest), Verb::Use))
         .or_else(|| as_verb(idle::route(rest), Verb::Idle))
@@ -238,6 +245,8 @@ pub async fn answer(call: &Call, verb: Verb, body: Bytes) -> Answered {
         Verb::Import(namespace) => Box::pin(imports::import(call, &namespace, &body)).await,
         Verb::Prefetch(namespace, name) => Box::pin(datasets::prefetch(call, &namespace, &name, &body)).await,
         Verb::Models(verb) => Box::pin(models::answer(call, verb, &body)).await,
+        Verb::Pipelines(verb) => Box::pin(pipelines::answer(call, verb, &body)).await,
+        Verb::Kubeflow(path) => Box::pin(kubeflow::answer(call, &path, &body)).await,
         Verb::BurstWhy(name) => burst::why(call, &name).await,
         Verb::BurstDestroy(name) => burst::destroy(call, &name, &body).await,
         Verb::BurstResume(name) => burst::resume(call, &name).await,

@@ -134,9 +134,22 @@ async fn a_session_has_the_rights_of_its_user() {
 
     let shown = send(&world, with(&cookie), "GET", SESSION, "").await.json();
     assert_eq!(shown["namespaces"], json!([{"name": "default", "maySubmit": true}]));
-    assert_eq!(shown["pages"], json!(["overview", "jobs", "services", "queues", "models", "store", "costs"]));
+    assert_eq!(
+        shown["pages"],
+        json!(["overview", "jobs", "pipelines", "services", "queues", "models", "store", "costs"])
+    );
     let all = json!([
-        "overview", "fleet", "jobs", "services", "queues", "models", "store", "costs", "gameDays", "audit",
+        "overview",
+        "fleet",
+        "jobs",
+        "pipelines",
+        "services",
+        "queues",
+        "models",
+        "store",
+        "costs",
+        "gameDays",
+        "audit",
         "hub"
     ]);
     assert_eq!(world.get(SESSION).await.json()["pages"], all);

@@ -147,7 +147,7 @@ fn reconciled(world: &World, owner: &str) -> Vec<Spec> {
     while let Some(output) = outputs.pop() {
         match output {
             Output::Read => outputs.extend(driver.step(Input::ReadDone { is_confirmed: true }, later)),
-            Output::Refused { reason, .. } => panic!("{owner}: {reason}"),
+            other @ (Output::Refused { .. } | Output::Errand { .. }) => panic!("{owner}: {other:?}"),
             Output::Propose { id, command } => {
                 if let Command::Authorized { command, .. } = *command
                     && let Command::Put(put) = *command

@@ -253,6 +253,7 @@ fn pages(grants: &Grants, has_jobs: bool) -> Vec<String> {
         ("overview", has_jobs || may_list(CLUSTER)),
         ("fleet", may_list(CLUSTER)),
         ("jobs", has_jobs),
+        ("pipelines", !grants.visibility("list").namespaces(muster_model::kinds::PIPELINE_RUN).is_empty()),
         ("services", !grants.visibility("list").namespaces("services").is_empty()),
         ("queues", has_jobs || may_list(CLUSTER_QUEUE)),
         ("models", !grants.visibility("list").namespaces(muster_model::kinds::MODEL).is_empty()),

@@ -37,7 +37,7 @@ fn reconcile(state: &mut State, now: TimeMs) -> Vec<Command> {
                 outputs.extend(driver.step(changed, now));
                 Input::ProposalDone { id, answer: Some(applied.answer) }
             }
-            Output::Refused { owner, reason } => panic!("{owner}: {reason}"),
+            other @ (Output::Refused { .. } | Output::Errand { .. }) => panic!("{other:?}"),
         };
         outputs.extend(driver.step(input, now));
     }

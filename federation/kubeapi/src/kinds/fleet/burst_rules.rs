@@ -166,7 +166,7 @@ mod tests {
     fn example(module: &str) -> Value {
         let path = format!("{}/embedded/modules/{module}/pool.yaml", env!("CARGO_MANIFEST_DIR"));
         let text = std::fs::read_to_string(path).unwrap();
-        crate::document::read_yaml(&text, 1).unwrap().remove(0).value
+        crate::document::read_yaml(&text, 1, crate::document::Dialect::Kubectl).unwrap().remove(0).value
     }
 
     fn refusals(pool: Value, old: Option<&Value>) -> String {

@@ -160,6 +160,13 @@ mod tests {
             json!({"muster.sh/inputs": "=job/a"}),
         ];
         let lines: Vec<String> = cases.iter().map(read_annotations).collect();
-        expect![[r#""#]].assert_eq(&lines.join("\n"));
+        expect![[r#"
+            job/a to complete; jobset/b to complete; job/c to end; the outputs of job/d
+            other/a: a job can wait only for jobs of its own namespace, team; write NAME or KIND/NAME, where KIND is one of job, jobset, pytorchjob, rayjob, trainjob, pod
+            job/other/a: must name a job of this namespace as NAME or KIND/NAME
+            a job cannot wait for itself, or for another one of its name
+            job/a cannot both complete and fail; remove one condition
+            two inputs would be at $MUSTER_INPUT_A_B; give one another name, as in NAME=job/JOB
+            =job/a: the input's name must consist of letters, digits, '-' and '_'"#]].assert_eq(&lines.join("\n"));
     }
 }

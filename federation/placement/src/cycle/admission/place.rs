@@ -11,7 +11,7 @@ use crate::cycle::spread::Spreading;
 use crate::cycle::{Candidate, Cycle, Found, Precedence, Priced};
 use crate::known::member::takes_jobs;
 use crate::known::member_changes::each_most;
-use crate::offer::feasible::resolve;
+use crate::offer::resolve::resolve;
 use crate::queue::position::ClassId;
 use crate::request::application::{Application, within_flavors};
 

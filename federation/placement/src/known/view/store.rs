@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use muster_model::{Key, Location, MemberName, Object, TreePurpose};
+use muster_model::{
+    DataCopy, DataUse, Dataset, DatasetSpec, Key, Location, MemberName, Object, TreePurpose, kinds,
+};
 
 use super::{View, replace};
 
@@ -49,6 +51,43 @@ impl View {
     /// would be removed as idle.
     pub(crate) fn may_prefetch_to(&self, member: &MemberName) -> bool {
         self.store.places.is_some() && !self.store.rented.values().flatten().any(|rented| rented == member)
+    }
+
+    /// Adds the dataset that apply will make of a planned job's outputs.
+    pub(crate) fn assume_stored(&mut self, namespace: &str, data: &DataUse, size_bytes: u64) {
+        let spec = DatasetSpec {
+            version: Arc::clone(&data.version),
+            size_bytes,
+            replicas: Vec::new(),
+            allowed_regions: Vec::new(),
+            partial: Vec::new(),
+            digest: Some(data.digest),
+        };
+        self.datasets.insert(
+            Key::new(kinds::DATASET, namespace, &data.dataset),
+            Arc::new(Dataset::new(&Arc::new(spec))),
+        );
+        let places = self.store.places.as_deref().unwrap_or_default().to_vec();
+        self.store.trees.insert(
+            Key::tree(namespace, data.digest),
+            StoredCopy { places, is_own_bucket: false, is_relay: false },
+        );
+    }
+
+    /// Adds the copy that a member will keep of a planned job's input or outputs.
+    pub(crate) fn assume_copy(&mut self, namespace: &str, data: &DataUse, member: &MemberName) {
+        let Some(dataset) = self.datasets.get_mut(&Key::new(kinds::DATASET, namespace, &data.dataset)) else {
+            return;
+        };
+        let DataUse { version, digest, .. } = data.clone();
+        let copy = DataCopy {
+            version,
+            digest,
+            size_bytes: dataset.spec.size_bytes,
+            missing_bytes: 0,
+            folder: "".into(),
+        };
+        Arc::make_mut(dataset).copies.insert(member.clone(), copy);
     }
 
     /// Updates a tree. Only the tree of a dataset counts as a gain, since every working folder is one too.

@@ -25,10 +25,23 @@ use crate::kinds::stored::render;
 use crate::kinds::stored::rows::Rows;
 use crate::kinds::template;
 use crate::quirks::{ChildJob, Quirks};
-use crate::resource::{Resource, Subresource};
+use crate::resource::{Column, Resource, Subresource};
 
 /// The names of its Jobs end in up to 11 more characters, and must fit into a label.
 const NAME_MAX: usize = 52;
+
+/// The fields with the numbers of successful and of failed Jobs that are kept.
+pub const HISTORY_LIMITS: [&str; 2] = ["successfulJobsHistoryLimit", "failedJobsHistoryLimit"];
+
+pub(crate) const COLUMNS: &[Column] = &[
+    NAME,
+    text("Schedule", "Start times, in the cron format."),
+    text("Timezone", "Time zone of the schedule; UTC if there is none."),
+    text("Suspend", "Whether starts are skipped."),
+    integer("Active", "Jobs that have not finished."),
+    text("Last Schedule", "Time since the last start."),
+    AGE,
+];
 
 pub static KIND: StoredKind = StoredKind {
     resource: Resource {
@@ -39,15 +52,7 @@ pub static KIND: StoredKind = StoredKind {
         short_names: &["cj"],
         categories: &["all"],
         subresources: &[Subresource::status("CronJob")],
-        columns: &[
-            NAME,
-            text("Schedule", "Start times, in the cron format."),
-            text("Timezone", "Time zone of the schedule; UTC if there is none."),
-            text("Suspend", "Whether starts are skipped."),
-            integer("Active", "Jobs that have not finished."),
-            text("Last Schedule", "Time since the last start."),
-            AGE,
-        ],
+        columns: COLUMNS,
         schema: "io.k8s.api.batch.v1.CronJob",
         default,
         validate,
@@ -81,18 +86,9 @@ fn default(object: &mut Value) {
 }
 
 fn validate(object: &Value, _old: Option<&Value>) -> Vec<FieldError> {
-    let (root, mut errors) = (At::root(object, ""), Vec::new());
-    let (name, spec) = (root.down(&["metadata", "name"]), root.field("spec"));
-    errors.extend(check_schedule(&spec.field("schedule")));
-    errors.extend(check_zone(&spec.field("timeZone")));
-    for field in ["startingDeadlineSeconds", "successfulJobsHistoryLimit", "failedJobsHistoryLimit"]
-        .map(|name| spec.field(name))
-    {
-        errors.extend(
-            field.int().filter(|n| *n < 0).map(|_| field.invalid("must be greater than or equal to 0")),
-        );
-    }
-    job::word(&spec.field("concurrencyPolicy"), &["Allow", "Forbid", "Replace"], &mut errors);
+    let root = At::root(object, "");
+    let spec = root.field("spec");
+    let mut errors = check_timing(&spec, HISTORY_LIMITS);
     let job = spec.down(&["jobTemplate", "spec"]);
     job::validate_spec(&job, &mut errors);
     if job.field("selector").is_set() {
@@ -101,10 +97,29 @@ fn validate(object: &Value, _old: Option<&Value>) -> Vec<FieldError> {
     if job.field("manualSelector").is_true() {
         errors.push(FieldError::not_supported(job.child("manualSelector"), "true", &["nil", "false"]));
     }
-    if name.text().len() > NAME_MAX {
-        errors.push(name.invalid(format!("must be no more than {NAME_MAX} characters")));
-    }
+    errors.extend(check_name(&root));
     errors
+}
+
+/// Checks the fields that decide when a schedule starts something, and how much of it is kept.
+pub(crate) fn check_timing(spec: &At<'_>, history_limits: [&str; 2]) -> Vec<FieldError> {
+    let mut errors = Vec::new();
+    errors.extend(check_schedule(&spec.field("schedule")));
+    errors.extend(check_zone(&spec.field("timeZone")));
+    for name in ["startingDeadlineSeconds"].into_iter().chain(history_limits) {
+        let field = spec.field(name);
+        if field.int().is_some_and(|number| number < 0) {
+            errors.push(field.invalid("must be greater than or equal to 0"));
+        }
+    }
+    job::word(&spec.field("concurrencyPolicy"), &["Allow", "Forbid", "Replace"], &mut errors);
+    errors
+}
+
+pub(crate) fn check_name(root: &At<'_>) -> Option<FieldError> {
+    let name = root.down(&["metadata", "name"]);
+    (name.text().len() > NAME_MAX)
+        .then(|| name.invalid(format!("must be no more than {NAME_MAX} characters")))
 }
 
 fn check_schedule(at: &At<'_>) -> Option<FieldError> {
@@ -131,7 +146,7 @@ fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
     read_template(&job::KIND, job, "spec.jobTemplate")
 }
 
-fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
+pub(crate) fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
     let body = render::body(object);
     let (spec, status) = (&body["spec"], &body["status"]);
     let last = status["lastScheduleTime"].as_str().and_then(|text| parse_time(text).ok());

@@ -1,0 +1,32 @@
+//! Completes the Job of a pipeline's step with the settings that its author cannot write in `kfp`.
+
+use muster_core::State;
+use muster_kubeapi::kinds::labels;
+use muster_kubeapi::pod_security::{ENFORCE, restrict};
+use muster_model::Key;
+use serde_json::Value;
+
+/// Without a request, all steps of a long loop would start at once on one machine.
+const CPU_REQUEST: &str = "250m";
+
+/// Changes nothing in any other object. The defaults of a LimitRange go first.
+pub fn complete(state: &State, namespace: &str, job: &mut Value) {
+    if job["kind"] != "Job" || job["metadata"]["ownerReferences"][0]["kind"] != "PipelineRun" {
+        return;
+    }
+    let pod = &mut job["spec"]["template"]["spec"];
+    let resources = &mut pod["containers"][0]["resources"];
+    if resources["requests"]["cpu"].is_null() && resources["limits"]["cpu"].is_null() {
+        resources["requests"]["cpu"] = CPU_REQUEST.into();
+    }
+    let namespace = state.get(&Key::namespace(namespace));
+    if namespace
+        .is_some_and(|namespace| labels(namespace).get(ENFORCE).is_some_and(|level| level == "restricted"))
+    {
+        let own = pod["containers"][0]["securityContext"].as_object().cloned().unwrap_or_default();
+        restrict(pod);
+        for (field, value) in own {
+            pod["containers"][0]["securityContext"][field] = value;
+        }
+    }
+}

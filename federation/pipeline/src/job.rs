@@ -1,0 +1,132 @@
+//! Builds the Job of a step.
+
+use muster_model::{Chain, HANG_ANNOTATION, JobFiles};
+use serde_json::{Map, Value, json};
+
+use crate::command::Command;
+use crate::names::without_indexes;
+use crate::pod;
+use crate::record::{Estimate, StepId};
+use crate::run::Run;
+use crate::step::Step;
+use crate::values::plain_text;
+
+/// The label of a step's Job and pod with the name of its run.
+pub const RUN_LABEL: &str = "muster.sh/pipeline-run";
+/// The annotation of a step's Job with the step's path.
+pub const STEP_ANNOTATION: &str = "muster.sh/pipeline-step";
+const PLACEMENT: &str = "muster.sh/placement";
+const PLACEMENT_SPEC: &str = "muster.sh/placement-spec";
+/// The annotations of a task's pod that are meant for its Job.
+const JOB_ANNOTATIONS: [&str; 4] = [PLACEMENT, PLACEMENT_SPEC, Chain::SIZE_ANNOTATION, HANG_ANNOTATION];
+/// The names of the run and the task in a Job's name, which must fit into a label together with the step's id.
+const NAME_PART_MAX: usize = 22;
+
+impl Run {
+    /// Returns the name of a step's Job.
+    pub fn job_name(&self, step: &Step) -> String {
+        format!(
+            "{}-{}-{}",
+            name_part(&self.facts.name),
+            name_part(step.name()),
+            StepId::of(self.facts.uid, &step.path)
+        )
+    }
+
+    /// Returns the manifest of a step's Job. `earlier` has the size and time of an earlier run, which hints overrule.
+    pub fn job(&self, step: &Step, command: &Command, earlier: Option<Estimate>) -> Value {
+        let given = |field: &str| {
+            let fields = step.settings["podMetadata"][field].as_object().into_iter().flatten();
+            Map::from_iter(fields.map(|(name, value)| (name.clone(), step.context().fill_all(value))))
+        };
+        let mut labels = self.metadata["labels"].as_object().cloned().unwrap_or_default();
+        labels.extend(given("labels"));
+        labels.insert(RUN_LABEL.to_owned(), self.facts.name.as_str().into());
+        labels.insert("pipeline/runid".to_owned(), self.facts.uid.to_string().into());
+        let (own, mut of_pod): (Map<_, _>, Map<_, _>) =
+            given("annotations").into_iter().partition(|(name, _)| JOB_ANNOTATIONS.contains(&name.as_str()));
+        of_pod.insert("pipelines.kubeflow.org/run_name".to_owned(), self.facts.name.as_str().into());
+        if command.runs_pip {
+            of_pod.entry(JobFiles::CACHE_ANNOTATION).or_insert("true".into());
+        }
+        let owner = json!({"apiVersion": "muster.sh/v1alpha1", "kind": "PipelineRun", "name": self.facts.name,
+            "uid": self.facts.uid.to_string(), "controller": true, "blockOwnerDeletion": true});
+        // A lost member or a preemption is not the step's fault.
+        let disruptions =
+            json!({"action": "Ignore", "onPodConditions": [{"type": muster_model::DISRUPTION}]});
+        json!({
+            "apiVersion": "batch/v1",
+            "kind": "Job",
+            "metadata": {
+                "name": self.job_name(step),
+                "namespace": self.metadata["namespace"],
+                "labels": labels,
+                "annotations": self.annotations(own, step, command, earlier),
+                "ownerReferences": [owner],
+            },
+            "spec": {
+                "backoffLimit": step.traits.retries,
+                "podFailurePolicy": {"rules": [disruptions]},
+                "template": {"metadata": {"labels": labels, "annotations": of_pod}, "spec": pod::spec(step, command)},
+            },
+        })
+    }
+
+    fn annotations(
+        &self,
+        mut all: Map<String, Value>,
+        step: &Step,
+        command: &Command,
+        earlier: Option<Estimate>,
+    ) -> Value {
+        let hints = self.hints.get(&without_indexes(&step.path)).unwrap_or(&Value::Null);
+        all.insert(STEP_ANNOTATION.to_owned(), step.path.as_str().into());
+        let outputs = if step.declares_outputs() { "true" } else { "if-supported" };
+        all.insert(JobFiles::OUTPUTS_ANNOTATION.to_owned(), outputs.into());
+        if command.runs_pip {
+            // A member without images gives a setup script its own environment, so pip leaves the machine's Python alone.
+            all.insert(JobFiles::SETUP_ANNOTATION.to_owned(), ":".into());
+        }
+        if let Some(size) = hints.get("outputSize") {
+            all.insert(Chain::SIZE_ANNOTATION.to_owned(), plain_text(size).into());
+        }
+        if let Some(earlier) = earlier.filter(|earlier| earlier.output_bytes > 0) {
+            all.entry(Chain::SIZE_ANNOTATION).or_insert(earlier.output_bytes.to_string().into());
+        }
+        if let Some(options) = self.placement(&all, &hints["placement"], earlier) {
+            all.insert(PLACEMENT_SPEC.to_owned(), options);
+        }
+        all.into()
+    }
+
+    /// Merges the options of an earlier run, the run, the task and the step's hint. Later ones win.
+    fn placement(
+        &self,
+        annotations: &Map<String, Value>,
+        hinted: &Value,
+        earlier: Option<Estimate>,
+    ) -> Option<Value> {
+        let mut options = Map::new();
+        // A task that names a Placement has all of its options there.
+        if let Some(earlier) = earlier.filter(|_| !annotations.contains_key(PLACEMENT)) {
+            options.insert(
+                "expectedDuration".to_owned(),
+                format!("{}s", earlier.duration_ms.div_ceil(1000).max(1)).into(),
+            );
+        }
+        // The Job's own validation reports an annotation that is no JSON object.
+        let of_task = match annotations.get(PLACEMENT_SPEC) {
+            Some(text) => serde_json::from_str(text.as_str()?).ok().filter(Value::is_object)?,
+            None => Value::Null,
+        };
+        for given in [&self.placement, &of_task, hinted] {
+            options.extend(given.as_object().cloned().unwrap_or_default());
+        }
+        (!options.is_empty()).then(|| Value::from(options).to_string().into())
+    }
+}
+
+fn name_part(name: &str) -> String {
+    let plain = name.chars().map(|c| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' });
+    String::from_iter(plain.take(NAME_PART_MAX)).trim_matches('-').to_owned()
+}
