@@ -22,6 +22,11 @@ fn actions_have_a_preview_and_an_audit_record() {
 }
 
 #[test]
+fn pipelines_show_their_graph() {
+    run("pipelines");
+}
+
+#[test]
 fn models_show_their_lineage() {
     run("models");
 }

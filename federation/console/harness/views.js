@@ -5,6 +5,7 @@ export const PAGES = {
   overview: '#/overview',
   fleet: '#/fleet',
   jobs: '#/jobs',
+  pipelines: '#/pipelines',
   services: '#/services',
   queues: '#/queues',
   models: '#/models',

@@ -14,6 +14,8 @@ import { Jobs } from '../pages/jobs.js';
 import { Models } from '../pages/models.js';
 import { Model } from '../pages/models/model.js';
 import { Overview } from '../pages/overview.js';
+import { Pipelines } from '../pages/pipelines.js';
+import { PipelineRun } from '../pages/pipelines/run.js';
 import { Queues } from '../pages/queues.js';
 import { Service, Services } from '../pages/services.js';
 import { StoreUsage } from '../pages/store.js';
@@ -25,6 +27,7 @@ export const PAGES = [
   { name: 'overview', key: 'o', view: Overview, icon: 'M2 2h5v7H2zM9.5 2H14v4H9.5zM2 11.5h5V14H2zM9.5 8.5H14V14H9.5z' },
   { name: 'fleet', key: 'f', view: Fleet, icon: 'M2 2.5h12V7H2zM2 9h12v4.5H2zM4.5 4.75h1M4.5 11.25h1' },
   { name: 'jobs', key: 'j', view: Jobs, icon: 'M2 2.5h12v11H2zM5 6l2 2-2 2M9 10h2' },
+  { name: 'pipelines', key: 'p', view: Pipelines, icon: 'M1.5 6h4v4h-4zM10.5 1.5h4v4h-4zM10.5 10.5h4v4h-4zM5.5 8H8M10.5 3.5H8v9h2.5' },
   { name: 'services', key: 's', view: Services, icon: 'M1.5 8h12.5M6 8l3-4.5h5M6 8l3 4.5h5' },
   { name: 'queues', key: 'q', view: Queues, icon: 'M2 3.5h12M2 8h8.5M2 12.5h5' },
   { name: 'models', key: 'm', view: Models, icon: 'M8 1.5l5.5 3v7l-5.5 3-5.5-3v-7zM2.5 4.5l5.5 3 5.5-3M8 7.5v7' },
@@ -42,6 +45,10 @@ export function pageAt({ parts, query, path }) {
   const [page = 'overview', group, name] = parts;
   if (page === 'submit') return html`<${Submit} query=${query} />`;
   if (page === 'models' && name) return html`<${Model} key=${path} namespace=${group} name=${name} query=${query} />`;
+  if (page === 'pipelines' && name) return html`<${PipelineRun} key=${path} namespace=${group} name=${name} query=${query} />`;
+  // `kfp.Client` prints these links, with an id that is `NAMESPACE.NAME`.
+  if (page === 'runs' && name) return pageAt({ parts: ['pipelines', ...name.split('.')], query, path });
+  if (page === 'experiments' && name) return html`<${Pipelines} query=${{ namespace: name.split('.')[0], ...query }} />`;
   if (page === 'jobs' && name) {
     const object = { kind: query.kind ?? '', namespace: group, name };
     return html`<${Job} key=${path + object.kind} object=${object} query=${query} />`;

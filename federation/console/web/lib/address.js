@@ -61,6 +61,8 @@ export function linkTo({ kind, namespace, name }, query = {}) {
       return path`#/fleet/gamedays/${name}`;
     case 'Model':
       return path`#/models/${namespace}/${name}`;
+    case 'PipelineRun':
+      return path`#/pipelines/${namespace}/${name}`;
     case 'Dataset':
       return withQuery('#/fleet', { search: name });
     case 'ClusterQueue':

@@ -56,6 +56,9 @@ export const jobUse = ofJob('JOB_USE', '/muster/v1/namespaces/{namespace}/jobs/{
 export const outputs = ofJob('OUTPUTS', '/muster/v1/namespaces/{namespace}/jobs/{name}/outputs');
 export const curves = route('CURVES', '/muster/v1/namespaces/{namespace}/jobs/{name}/curves');
 
+export const pipelineRuns = view('PIPELINE_RUNS', '/muster/v1/pipelineruns');
+export const pipelineRun = route('PIPELINE_RUN', '/muster/v1/namespaces/{namespace}/pipelineruns/{name}');
+
 export const models = view('MODELS', '/muster/v1/models');
 export const model = route('MODEL', '/muster/v1/namespaces/{namespace}/models/{name}');
 export const storeUse = route('STORE_USE', '/muster/v1/namespaces/{namespace}/trees');

@@ -20,10 +20,10 @@ const SIGNS = {
 /** @type {Record<string, string[]>} */
 const STATES = {
   active: ['Running', 'Ready', 'Active', 'Leader'],
-  done: ['Complete', 'Succeeded', 'Within', 'Passed', 'Follower', 'Unharmed', 'Recovered', 'RunsOn'],
+  done: ['Complete', 'Succeeded', 'Cached', 'Within', 'Passed', 'Follower', 'Unharmed', 'Recovered', 'RunsOn'],
   waiting: ['Queued', 'Waiting', 'Pending', 'Granted'],
   changing: ['Reserved', 'Starting', 'Stopping', 'Terminating', 'Learner', 'Open', 'Exposed', 'Restarts'],
-  paused: ['Suspended', 'Stopped', 'Cordoned', 'Drained', 'Draining', 'Aborted', 'Excused', 'Quarantined'],
+  paused: ['Suspended', 'Stopped', 'Terminated', 'Cordoned', 'Drained', 'Draining', 'Aborted', 'Excused', 'Quarantined'],
   warning: ['Unknown', 'Low', 'Warning', 'SpotNotice', 'Fenced', 'Fault', 'ClockDrift', 'NotMeasured', 'Inconclusive', 'Quarantine'],
   failed: ['Failed', 'Lost', 'NotReady', 'OutOfContact', 'Exhausted', 'Unreachable', 'Critical', 'Refused', 'RanTwice', 'Fails'],
 };

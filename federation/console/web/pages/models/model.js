@@ -56,7 +56,8 @@ function lineage(version, namespace) {
   if (!version) return html`<${Panel} title="Lineage"><${Empty} title="This version does not exist, or was deleted" /><//>`;
   const facts = {
     ...(version.lineage && training(version.lineage, namespace)),
-    Source: version.url ?? (!version.lineage && 'An uploaded folder'),
+    'Pipeline run': version.pipelineRun && objectLink({ kind: 'PipelineRun', namespace, name: version.pipelineRun }, version.pipelineRun),
+    Source: version.url ?? (!version.lineage && !version.pipelineRun && 'An uploaded folder'),
     Digest: digest(version.digest),
     'Registered by': version.registeredBy,
     'Used by': version.usedBy.join(', '),

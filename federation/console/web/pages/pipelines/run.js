@@ -1,0 +1,69 @@
+// One run of a pipeline: its graph, its steps, and its results.
+
+import { NONE, duration, moment, money } from '../../lib/format.js';
+import { html } from '../../lib/html.js';
+import { usePoll } from '../../lib/poll.js';
+import * as routes from '../../lib/routes.js';
+import { Empty, Facts, Heading, Notice, Panel, loaded } from '../../parts/layout.js';
+import { joined, memberLink, objectLink } from '../../parts/links.js';
+import { State } from '../../parts/state.js';
+import { LeftOut, table } from '../../parts/table.js';
+import { runTime } from '../pipelines.js';
+import { Graph } from './graph.js';
+
+/** @import * as api from 'api' */
+/** @import { Content } from '../../lib/html.js' */
+
+/** @param {api.PipelineStep} step */
+const note = ({ message, metrics }) => message || Object.entries(metrics).map(([name, value]) => `${name} ${value}`).join(', ');
+
+/** @type {(namespace: string) => import('../../parts/table.js').Column<api.PipelineStep>[]} */
+const columns = (namespace) => [
+  { title: 'Step', cell: ({ job, path }) => (job ? objectLink({ kind: 'Job', namespace, name: job }, path) : path) },
+  { title: 'State', cell: (step) => html`<${State} state=${step.state} />` },
+  { title: 'Member', cell: (step) => (step.cluster ? memberLink(step.cluster) : NONE), style: 'minor' },
+  { title: 'Time', cell: (step) => (step.cluster ? duration(step.durationMs / 1000) : NONE), style: 'number' },
+  { title: 'Cost', cell: (step) => (step.cluster ? money(step.cost) : NONE), style: 'number minor' },
+  { title: 'Note', cell: (step) => note(step) || NONE, style: 'minor' },
+];
+
+/** @param {api.PipelineRunDetail} detail */
+function facts({ run, cost, outputs, outputsTree, models }) {
+  const { namespace } = run;
+  const versions = models.map((version) => objectLink({ kind: 'Model', namespace, name: version.split('@')[0] }, version));
+  const values = Object.entries(outputs).map(([name, value]) => html`<div>${name} = ${value}</div>`);
+  return {
+    Pipeline: run.pipeline,
+    User: run.user,
+    Created: moment(run.createdAt),
+    Time: runTime(run),
+    Cost: money(cost),
+    Outputs: values.length > 0 && values,
+    Files: outputsTree && html`<code>muster outputs pipelinerun/${run.name} -n ${namespace}</code>`,
+    Models: versions.length > 0 && joined(versions),
+  };
+}
+
+/** @type {(detail: api.PipelineRunDetail, chosen: string | undefined) => Content} */
+function details(detail, chosen) {
+  const { run, nodes, steps, moreSteps } = detail;
+  const list = steps.length > 0
+    ? table(columns(run.namespace), steps, { key: ({ path }) => path })
+    : html`<${Empty} title="No step has begun" />`;
+  return html`${run.phase === 'Failed' && html`<${Notice} tone="failed" text=${run.message} />`}
+    <${Panel} title="Graph"><${Graph} nodes=${nodes} chosen=${chosen} /><//>
+    <div class="columns with-side">
+      <div class="stack">
+        <${Panel} title="Steps" note=${chosen}>${list}<${LeftOut} count=${moreSteps}>Choose a node of the graph.<//><//>
+      </div>
+      <div class="stack"><${Panel} title="Run"><${Facts} facts=${facts(detail)} /><//></div>
+    </div>`;
+}
+
+/** @param {{ namespace: string, name: string, query: import('../../lib/query.js').Query }} props */
+export function PipelineRun({ namespace, name, query }) {
+  const polled = usePoll(routes.pipelineRun({ namespace, name }, { step: query.step }), 2000);
+  const state = polled.data && html`<${State} state=${polled.data.run.phase} />`;
+  return html`<${Heading} title=${`${namespace}/${name}`} parent=${['Pipelines', '#/pipelines']} beside=${state} />
+    ${loaded(polled, (detail) => details(detail, query.step))}`;
+}
