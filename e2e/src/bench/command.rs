@@ -13,8 +13,9 @@ use super::peer::PeerMissing;
 use super::report::{Report, Sample, Summary, Target};
 use super::{
     admission, against, bulk, checkpoint, console, console_pages, create, disk, echo, failover, faults,
-    finished, idle, idle_agent, kube, ledger, list, machine, memory, million, openb, placement, quota,
-    replan, restart_all, restore, scrape, serving, spot, spread, storm, submit, table, throughput, transfer,
+    finished, idle, idle_agent, kube, ledger, list, machine, memory, million, openb, pipeline, placement,
+    quota, replan, restart_all, restore, scrape, serving, spot, spread, storm, submit, table, throughput,
+    transfer,
 };
 
 /// Benchmarks Muster against comparable systems (peers).
@@ -111,6 +112,8 @@ enum Name {
     Replan,
     /// One Job on many members: 200 pods against the ideal schedule, and 100,000 on 100 simulated members
     Spread,
+    /// Pipelines: the time between two steps, loops of 1,000 and 10,000, and the bill beside greedy placement and the optimum
+    Pipeline,
     /// Queues: the admission rate beside Kueue, a million waiting jobs, fairness, and traces
     Quota,
     /// The bill of a job with a deadline on spot traces, beside Uniform Progress, greedy and the optimum
@@ -175,6 +178,7 @@ impl Name {
             Name::Openb => bench("openb", openb::measure, openb::targets),
             Name::Replan => bench("replan", replan::measure, replan::targets),
             Name::Spread => bench("spread", spread::measure, spread::targets),
+            Name::Pipeline => bench("pipeline", pipeline::measure, pipeline::targets),
             Name::Quota => bench("quota", quota::measure, quota::targets),
             Name::Spot => bench("spot", spot::measure, spot::targets),
             Name::Faults => bench("faults", faults::measure, faults::targets),

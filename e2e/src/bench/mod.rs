@@ -41,6 +41,7 @@ mod memory;
 mod million;
 mod openb;
 mod peer;
+mod pipeline;
 mod placement;
 pub(crate) mod process;
 mod progress;

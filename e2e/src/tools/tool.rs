@@ -48,6 +48,8 @@ pub enum Tool {
     PythonClient,
     /// Python with kr8s, lightkube and Kubeflow's SDK.
     Sdks,
+    /// Python with the SDK of Kubeflow Pipelines, in an environment like Ray's.
+    Kfp,
     /// Python with `openapi-python-client`.
     Generator,
     /// Follows the logs of several pods.
@@ -93,6 +95,7 @@ impl Tool {
             Tool::Clients => "clients",
             Tool::PythonClient => "python-client",
             Tool::Sdks => "sdks",
+            Tool::Kfp => "kfp",
             Tool::Generator => "generator",
             Tool::Stern => "stern",
             Tool::K9s => "k9s",

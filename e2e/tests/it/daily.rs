@@ -53,10 +53,11 @@ impl Desk<'_> {
 }
 
 async fn run(session: &str, muster: &Path, bug: &str) -> Option<Result<(), String>> {
-    let [kubectl] = tools::or_skip([Tool::Kubectl134])?;
+    let [kubectl, kfp] = tools::or_skip([Tool::Kubectl134, Tool::Kfp])?;
     let federation =
         Federation::start(&Options { args: vec!["--controllers=1".to_owned()], ..Options::steady() });
-    let variables = vec![("MUSTER_BUG", bug.to_owned())];
+    let kfp = kfp.with_file_name("kfp-environment/bin").display().to_string();
+    let variables = vec![("MUSTER_BUG", bug.to_owned()), ("KFP", kfp)];
     Some(Desk { federation: &federation, muster, kubectl: &kubectl, variables }.run(session).await)
 }
 
@@ -107,6 +108,26 @@ async fn a_simulated_driver_decides_gpus_and_quarantine() {
 #[tokio::test]
 async fn a_removed_member_keeps_no_cache_and_can_join_again() {
     passes("removal").await;
+}
+
+#[tokio::test]
+async fn jobs_follow_each_other_and_pass_their_outputs() {
+    passes("chains").await;
+}
+
+#[tokio::test]
+async fn pipelines_are_planned_run_retried_and_stopped() {
+    passes("pipelines").await;
+}
+
+#[tokio::test]
+async fn pipelines_return_what_kfp_local_returns() {
+    passes("kfp_oracle").await;
+}
+
+#[tokio::test]
+async fn a_pipeline_leads_from_raw_data_to_a_served_model() {
+    passes("pipeline_recipe").await;
 }
 
 #[cfg(debug_assertions)]

@@ -34,6 +34,7 @@ mod modes;
 mod names;
 mod nodes;
 mod notices;
+mod pipelines;
 mod pod_security;
 mod production;
 mod rights;

@@ -1,7 +1,8 @@
-//! The scenario of the file store: an upload by hand, an imported bucket, a prefetch, a job's outputs and a model.
+//! The scenario of the file store: an upload by hand, an imported bucket, a prefetch, outputs, a model and a pipeline.
 
 use axum::Router;
 use http::Method;
+use muster_pipeline::samples::{Sample, SampleTask};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tokio::net::TcpListener;
@@ -23,6 +24,7 @@ async fn answers_about_the_store_keep_their_fields() {
     list_outputs(&mut recorder).await;
     use_model(&mut recorder).await;
     read_running_pod(&mut recorder).await;
+    run_pipeline(&mut recorder).await;
     recorder.finish("store");
 }
 
@@ -128,4 +130,15 @@ async fn use_model(recorder: &mut Recorder) {
     for part in ["/versions/1", ""] {
         recorder.send(&Method::DELETE, &format!("/muster/v1/{MODEL}{part}"), None).await;
     }
+}
+
+async fn run_pipeline(recorder: &mut Recorder) {
+    let run = Sample::new(vec![SampleTask::step("count", "echo 1 > $0")]).run("default", "counts");
+    recorder.post("namespaces/default/pipelinereviews", &run).await;
+    std::fs::write(recorder.path("run.json"), run.to_string()).unwrap();
+    recorder.run("pipeline run run.json").await;
+    recorder.get("pipelineruns").await;
+    recorder.get("namespaces/default/pipelineruns/counts").await;
+    recorder.verb("pipeline list").await;
+    recorder.verb("pipeline show counts").await;
 }

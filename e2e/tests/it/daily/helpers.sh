@@ -1,7 +1,8 @@
 # shellcheck shell=bash
 # Bash reads this before each session, which then has a namespace of its own.
 #
-# CHECKOUT and HUB_STATE are folders. With real members, REGION names the one under test, IMAGE has the programs in
+# CHECKOUT and HUB_STATE are folders, and KFP has a Python with the SDK of Kubeflow Pipelines.
+# With real members, REGION names the one under test, IMAGE has the programs in
 # TOOLS, pods reach this machine at ADDRESS, and SITE has the certificates of their package mirror.
 # CLUSTER_KUBECONFIG works in the network of the process KUBELET.
 set -eEuo pipefail
@@ -65,6 +66,16 @@ join() {
         --members-entry "$1.yaml" --join "$(field url <token.json)" --ca-pin "$(field caPin <token.json)" \
         --gpu-sample-interval 1s >"$1.log" 2>&1 &
     eventually kubectl wait --for condition=Ready "cluster/$1"
+}
+
+# Lets steps run with the SDK in KFP, on a member of their own. Their `pip install` then needs no index.
+join_with_kfp() {
+    export PATH=$PATH:$KFP PYTHONDONTWRITEBYTECODE=1 PYTHONWARNINGS=ignore
+    ln -s "$KFP/../../kfp" bin/python3
+    local packages
+    packages=$(echo "$KFP"/../lib/python3*/site-packages)
+    kubectl get clusters -o name | xargs -n 1 basename | xargs -n 1 muster cluster cordon
+    join "$1" "nodes: [{count: 1, cpu: '2', memory: 8Gi}], env: {PYTHONPATH: '$packages', PIP_NO_INDEX: '1'}"
 }
 
 # field NAME: prints a field of the JSON on standard input.
