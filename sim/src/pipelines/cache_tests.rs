@@ -58,6 +58,22 @@ fn a_step_without_caching_always_runs() {
 }
 
 #[test]
+fn a_step_with_a_volume_always_runs() {
+    let mut world = World::new(true);
+    let claim = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}});
+    let metadata = json!({"namespace": "default", "name": "data"});
+    world.create(
+        json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": claim}),
+    );
+    let executors = json!({"fill": {"pvcMount": [{"constant": "data", "mountPath": "/data"}]}});
+    let options =
+        json!({"platform": {"platforms": {"kubernetes": {"deploymentSpec": {"executors": executors}}}}});
+    for _ in 0..2 {
+        assert_eq!(world.states(vec![step("fill", "1")], &options), "Succeeded");
+    }
+}
+
+#[test]
 fn a_tag_is_cached_only_on_request() {
     let mut world = World::new(true);
     let tagged = || vec![SampleTask::step("train", "1")];

@@ -66,7 +66,8 @@ impl World {
             capabilities: Backend::Process
                 .capabilities()
                 .with(Capability::Files, true)
-                .with(Capability::Images, runs_images),
+                .with(Capability::Images, runs_images)
+                .with(Capability::AllPodFields, runs_images),
             successes: BTreeMap::new(),
         };
         MEMBERS.iter().for_each(|member| world.connect(member));
