@@ -4,24 +4,23 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use http::Request;
 use hyper::body::{Body, Incoming};
 use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use muster_api::gateway::tunnel::HEAD_MAX_BYTES;
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
+use tokio::net::TcpListener;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 
 use crate::proxy::Proxy;
-use crate::sockets::{HANDSHAKE_TIMEOUT, accept};
+use crate::sockets::{Arrival, HANDSHAKE_TIMEOUT, Port};
 use crate::visit::Visit;
 
-const CONNECTIONS_MAX: u32 = 8192;
 /// The time for the head of the next request. Load balancers commonly keep an idle connection for 60 s.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(75);
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -30,22 +29,15 @@ const GOODBYE: Duration = Duration::from_secs(25);
 
 /// Serves callers until `stop`, and then lets the open requests end.
 pub async fn serve(proxy: &Arc<Proxy>, listener: TcpListener, stop: &CancellationToken) {
-    let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX as usize));
-    while let Some((stream, slot)) = stop.run_until_cancelled(accept(&listener, &slots)).await {
-        let conversation = Box::pin(converse(Arc::clone(proxy), stream, stop.child_token()));
-        tokio::spawn(async move {
-            if let Err(error) = conversation.await {
-                tracing::debug!(%error, "connection ended");
-            }
-            drop(slot);
-        });
-    }
-    drop(listener);
-    let _too_slow = timeout(GOODBYE, slots.acquire_many(CONNECTIONS_MAX)).await;
+    let port = Port::new(listener);
+    let serving = port.serve(|arrival| converse(Arc::clone(proxy), arrival, stop.child_token()).boxed());
+    stop.run_until_cancelled(serving).await;
+    let _too_slow = timeout(GOODBYE, port.close()).await;
 }
 
-async fn converse(proxy: Arc<Proxy>, stream: TcpStream, stop: CancellationToken) -> anyhow::Result<()> {
-    let visit = Visit::new(stream.peer_addr()?.ip());
+async fn converse(proxy: Arc<Proxy>, arrival: Arrival, stop: CancellationToken) -> anyhow::Result<()> {
+    let Arrival { stream, peer, visitor } = arrival;
+    let visit = Visit::new(peer, visitor);
     let stream = match proxy.config.tls.clone() {
         Some(tls) => Either::Left(timeout(HANDSHAKE_TIMEOUT, TlsAcceptor::from(tls).accept(stream)).await??),
         None => Either::Right(stream),

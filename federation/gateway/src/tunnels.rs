@@ -10,6 +10,7 @@ use anyhow::Context;
 use axum::body::Body;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use futures::FutureExt;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use muster_api::gateway::{ReplicaRoute, tunnel};
@@ -19,16 +20,14 @@ use rustls::server::danger::ClientCertVerifier;
 use rustls::{RootCertStore, ServerConfig};
 use rustls_pki_types::{CertificateDer, PrivatePkcs8KeyDer, UnixTime};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
+use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-use crate::sockets::{HANDSHAKE_TIMEOUT, accept};
+use crate::sockets::{Arrival, HANDSHAKE_TIMEOUT, Port};
 
 const MEMBER_URI: &str = "spiffe://muster/member/";
-/// The most handshakes at a time. Afterwards each member has one tunnel for new requests.
-const HANDSHAKES_MAX: usize = 1024;
 
 /// The tunnel of each member.
 pub struct Tunnels {
@@ -104,19 +103,11 @@ impl Tunnels {
 
     /// Accepts tunnels until dropped.
     pub async fn serve(self: Arc<Self>, listener: TcpListener) {
-        let slots = Arc::new(Semaphore::new(HANDSHAKES_MAX));
-        loop {
-            let (stream, slot) = accept(&listener, &slots).await;
+        let handshake = |arrival: Arrival| {
             let tunnels = Arc::clone(&self);
-            tokio::spawn(async move {
-                if let Ok(Err(error)) =
-                    tokio::time::timeout(HANDSHAKE_TIMEOUT, Box::pin(tunnels.admit(stream))).await
-                {
-                    tracing::debug!(%error, "tunnel refused");
-                }
-                drop(slot);
-            });
-        }
+            async move { timeout(HANDSHAKE_TIMEOUT, tunnels.admit(arrival.stream)).await? }.boxed()
+        };
+        Port::new(listener).serve(handshake).await;
     }
 
     fn trusting(&self, authorities: Vec<String>) -> anyhow::Result<Trust> {

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use http_body::{Frame, SizeHint};
 use hyper::body::Incoming;
 use muster_api::gateway::Caller;
+use muster_strangers::Visitor;
 use parking_lot::Mutex;
 
 use crate::service::Service;
@@ -18,6 +19,7 @@ use crate::service::Service;
 /// A connection. HTTP/1.1 has one request at a time.
 pub struct Visit {
     pub peer: IpAddr,
+    visitor: Arc<Visitor>,
     progress: Mutex<Instant>,
     open: Mutex<Weak<Admission>>,
 }
@@ -37,8 +39,8 @@ struct Watched<T> {
 }
 
 impl Visit {
-    pub fn new(peer: IpAddr) -> Arc<Visit> {
-        Arc::new(Visit { peer, progress: Mutex::new(Instant::now()), open: Mutex::default() })
+    pub fn new(peer: IpAddr, visitor: Arc<Visitor>) -> Arc<Visit> {
+        Arc::new(Visit { peer, visitor, progress: Mutex::new(Instant::now()), open: Mutex::default() })
     }
 
     pub fn note_progress(&self) {
@@ -49,8 +51,11 @@ impl Visit {
         self.progress.lock().elapsed()
     }
 
-    /// Records the open request, until the result is dropped.
+    /// Records the open request, until the result is dropped. The connection is no longer a stranger's.
     pub fn open(&self, admission: Admission) -> Arc<Admission> {
+        if !self.visitor.is_admitted() {
+            self.visitor.admit(());
+        }
         let admission = Arc::new(admission);
         *self.open.lock() = Arc::downgrade(&admission);
         admission

@@ -19,7 +19,7 @@ pub struct Arrow {
 
 /// Every package of the workspace. The model is the common language, so that all but `consensus` (bytes in, bytes out)
 /// may speak it.
-pub const ARROWS: [Arrow; 34] = [
+pub const ARROWS: [Arrow; 35] = [
     Arrow { from: "muster-commit", to: &[] },
     Arrow { from: "muster-mutant", to: &[] },
     Arrow { from: "muster-model", to: &["muster-mutant"] },
@@ -46,7 +46,8 @@ pub const ARROWS: [Arrow; 34] = [
     Arrow { from: "muster-console", to: &["muster-api"] },
     Arrow { from: "muster-files", to: &["muster-model", "muster-api"] },
     Arrow { from: "muster-tracking", to: &["muster-mutant", "muster-api"] },
-    Arrow { from: "muster-gateway", to: &["muster-mutant", "muster-api"] },
+    Arrow { from: "muster-strangers", to: &["muster-mutant"] },
+    Arrow { from: "muster-gateway", to: &["muster-mutant", "muster-api", "muster-strangers"] },
     Arrow { from: "muster-proto", to: &["muster-model"] },
     Arrow { from: "muster-chaos-plan", to: &["muster-model"] },
     Arrow { from: "muster-member-machine", to: &["muster-model"] },
@@ -90,6 +91,7 @@ pub const ARROWS: [Arrow; 34] = [
             "muster-prices",
             "muster-reconcile",
             "muster-store",
+            "muster-strangers",
             "muster-admission",
             "muster-views",
             "muster-api",

@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use axum::body::Body;
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use muster_e2e::local::web::Caller;
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::Signal;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -35,6 +37,21 @@ fn peak_mib(pid: i32) -> usize {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
     let kib = status.split_whitespace().skip_while(|word| *word != "VmHWM:").nth(1).unwrap();
     kib.parse::<usize>().unwrap() >> 10
+}
+
+/// Opens more silent connections than one address may hold. The gateway closes the first long before its 75 s.
+async fn crowd_the_gateway(world: &World) {
+    let (_, most) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
+    setrlimit(Resource::RLIMIT_NOFILE, most, most).unwrap();
+    let address = world.federation.ready["gateway"].as_str().unwrap().trim_start_matches("http://");
+    let mut first = tokio::net::TcpStream::connect(address).await.unwrap();
+    let mut crowd = Vec::new();
+    for _ in 0..2_048 {
+        crowd.push(tokio::net::TcpStream::connect(address).await.unwrap());
+    }
+    let read = tokio::time::timeout(Duration::from_secs(30), first.read(&mut [0])).await;
+    assert!(matches!(read, Ok(Ok(0))), "{read:?}");
+    assert_eq!(Caller::admin(&world.federation, "default/web").ask("/", None).await, "200 one");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -100,6 +117,8 @@ async fn large_bodies_stream_and_slow_callers_block_nobody() {
         drop(futures::future::join_all((0..100).map(|_| OpenEcho::open(&world.admin))).await);
     }
     assert!(bystander.is_alive().await, "callers who hung up have ended the tunnel");
+    crowd_the_gateway(&world).await;
+    assert!(bystander.is_alive().await, "silent connections have displaced an admitted one");
     world.wait_for_row("two open requests", |row| row["traffic"]["inFlight"] == 2).await;
 
     world.run("kubectl annotate service web muster.sh/public=true").await;

@@ -20,6 +20,7 @@ use muster_kubeapi::access::{Action, Freshness};
 use muster_kubeapi::path::{self, Request, Route};
 use muster_kubeapi::resource::Verb;
 use muster_kubeapi::status::{Reason, Status};
+use muster_strangers::Visitor;
 
 use super::access::permit::{Need, Permit, guard, permit};
 use super::access::{reviews, session};
@@ -37,7 +38,6 @@ use super::users::{signing_requests, token_requests};
 use super::watch::stream;
 use crate::api::objects::reply;
 use crate::config::Limits;
-use crate::identity::strangers::Visitor;
 use crate::random::random_id;
 use crate::terraform::STATE_MAX_BYTES;
 use crate::upkeep::health;

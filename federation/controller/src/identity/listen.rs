@@ -12,6 +12,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
 use muster_chaos_inject::{Effects, FaultyStream};
+use muster_strangers::{Strangers, Visitor};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
@@ -23,7 +24,6 @@ use tower::ServiceExt;
 use super::certificates::Certificates;
 use super::joined_writes::JoinedWrites;
 use super::peer::Peer;
-use super::strangers::{Strangers, Visitor};
 use super::tls::ClientAuth;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -12,5 +12,4 @@ pub mod oidc;
 pub mod peer;
 pub mod pki;
 pub mod recovery;
-pub mod strangers;
 pub mod tls;

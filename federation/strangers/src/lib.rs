@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::{Arc, OnceLock};
 
-use muster_model::mutant;
+use muster_mutant::mutant;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
@@ -81,6 +81,7 @@ impl Visitor {
         }
     }
 
+    /// Whether [`Visitor::admit`] was called.
     pub fn is_admitted(&self) -> bool {
         self.slot.get().is_some()
     }
@@ -172,7 +173,7 @@ mod tests {
     #[cfg(debug_assertions)]
     #[test]
     fn a_mutant_that_evicts_known_peers_is_caught() {
-        muster_model::mutants::assert_each_is_caught(&[(
+        muster_mutant::mutants::assert_each_is_caught(&[(
             "known_peers_are_evicted",
             an_admitted_connection_is_never_evicted as fn(),
         )]);
