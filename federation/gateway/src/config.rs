@@ -23,6 +23,13 @@ pub struct Config {
     pub idle_timeout: Duration,
 }
 
+impl Config {
+    /// Returns the scheme that callers use. A load balancer in front of the gateway may end their TLS.
+    pub(crate) fn scheme(&self) -> &'static str {
+        if self.tls.is_some() || self.url.starts_with("https://") { "https" } else { "http" }
+    }
+}
+
 /// The ports of a gateway.
 pub struct Listeners {
     pub callers: TcpListener,

@@ -1,8 +1,10 @@
-//! Reads the head of a caller's request, and writes the head that the replica gets.
+//! Reads the head of a caller's request, writes the head that the replica gets, and corrects its redirects.
 
 use std::net::IpAddr;
 
-use http::header::{AUTHORIZATION, CONNECTION, COOKIE, EXPECT, HOST, PROXY_AUTHORIZATION};
+use http::header::{
+    AUTHORIZATION, CONNECTION, COOKIE, EXPECT, FORWARDED, HOST, LOCATION, PROXY_AUTHORIZATION,
+};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
 use muster_api::gateway::tunnel;
@@ -40,12 +42,18 @@ pub fn token(headers: &HeaderMap) -> Option<&str> {
 }
 
 /// Removes the caller's credentials and the headers of its connection, and says where the request came from.
-pub fn rewrite(headers: &mut HeaderMap, service: &str, peer: IpAddr) {
+pub fn rewrite(headers: &mut HeaderMap, service: &str, peer: IpAddr, scheme: &str) {
+    let lines = headers.get_all(CONNECTION).iter().filter_map(|line| line.to_str().ok());
+    let of_connection =
+        Vec::from_iter(lines.flat_map(|line| line.split(',')).map(|name| name.trim().to_owned()));
+    for name in of_connection {
+        headers.remove(name);
+    }
     if !mutant!(replica_gets_the_token) {
         headers.remove(AUTHORIZATION);
     }
     // HTTP/2 drops the other headers of a connection by itself.
-    for name in [CONNECTION, EXPECT, PROXY_AUTHORIZATION] {
+    for name in [CONNECTION, EXPECT, FORWARDED, PROXY_AUTHORIZATION] {
         headers.remove(name);
     }
     let cookies =
@@ -57,6 +65,34 @@ pub fn rewrite(headers: &mut HeaderMap, service: &str, peer: IpAddr) {
     headers.insert(tunnel::HOST, host);
     set(headers, "x-forwarded-for", peer.to_string());
     set(headers, "x-forwarded-prefix", format!("/{service}"));
+    set(headers, "x-forwarded-proto", scheme.to_owned());
+}
+
+/// Adds `/NAMESPACE/SERVICE` to a redirect within the replica, because few servers read `X-Forwarded-Prefix`.
+pub fn prefix_location(answer: &mut HeaderMap, request: &HeaderMap, service: &str) {
+    let location = answer.get(LOCATION).and_then(|value| value.to_str().ok());
+    let host = request.get(tunnel::HOST).and_then(|value| value.to_str().ok());
+    let Some(path) = location.zip(host).and_then(|(location, host)| own_path(location, host)) else { return };
+    let prefix = format!("/{service}");
+    if !path.strip_prefix(&prefix).is_some_and(begins_a_part) {
+        // Without a host, the caller also keeps its scheme, which the replica does not know.
+        set(answer, "location", format!("{prefix}{path}"));
+    }
+}
+
+/// Returns what follows the host of an address on this host. A relative path needs no correction.
+fn own_path<'a>(location: &'a str, host: &str) -> Option<&'a str> {
+    let Some(address) = ["http://", "https://", "//"].iter().find_map(|start| location.strip_prefix(start))
+    else {
+        return location.starts_with('/').then_some(location);
+    };
+    let (named, path) = address.split_at_checked(host.len())?;
+    (named.eq_ignore_ascii_case(host) && begins_a_part(path)).then_some(path)
+}
+
+/// Whether the rest of an address continues neither the host nor the segment before it.
+fn begins_a_part(rest: &str) -> bool {
+    rest.is_empty() || rest.starts_with(['/', '?', '#'])
 }
 
 /// Replaces a header. An empty or invalid value removes it.
@@ -91,9 +127,44 @@ mod tests {
         let mut headers = HeaderMap::new();
         set(&mut headers, "authorization", "Bearer secret".to_owned());
         set(&mut headers, "cookie", "a=1; muster-console-80=secret;__Host-muster-0a=secret; b=2".to_owned());
-        rewrite(&mut headers, "a/web", [127, 0, 0, 1].into());
+        rewrite(&mut headers, "a/web", [127, 0, 0, 1].into(), "http");
         assert!(!format!("{headers:?}").contains("secret"), "{headers:?}");
         assert_eq!(headers[COOKIE], "a=1; b=2");
+    }
+
+    #[test]
+    fn a_caller_cannot_speak_for_the_gateway() {
+        let mut headers = HeaderMap::new();
+        set(&mut headers, "connection", "keep-alive, X-Hop ,x-forwarded-for,,".to_owned());
+        for name in ["x-hop", "forwarded", "x-forwarded-for", "x-forwarded-proto"] {
+            set(&mut headers, name, "claimed".to_owned());
+        }
+        rewrite(&mut headers, "a/web", [192, 0, 2, 1].into(), "https");
+        assert!(!format!("{headers:?}").contains("claimed"), "{headers:?}");
+        assert_eq!(headers["x-forwarded-for"], "192.0.2.1");
+        assert_eq!(headers["x-forwarded-proto"], "https");
+    }
+
+    #[test]
+    fn a_redirect_within_the_replica_gets_the_prefix() {
+        let mut request = HeaderMap::new();
+        set(&mut request, tunnel::HOST, "gateway:80".to_owned());
+        for (location, want) in [
+            ("/app/?x=1", Some("/a/web/app/?x=1")),
+            ("/a/website", Some("/a/web/a/website")),
+            ("http://Gateway:80/docs", Some("/a/web/docs")),
+            ("//gateway:80", Some("/a/web")),
+            ("/a/web/app", None),
+            ("http://gateway:80/a/web?x", None),
+            ("http://gateway:8080/docs", None),
+            ("//elsewhere/docs", None),
+            ("docs/", None),
+        ] {
+            let mut answer = HeaderMap::new();
+            set(&mut answer, "location", location.to_owned());
+            prefix_location(&mut answer, &request, "a/web");
+            assert_eq!(answer[LOCATION], want.unwrap_or(location));
+        }
     }
 
     #[test]

@@ -50,7 +50,7 @@ impl Proxy {
         let admitted = self.admit(&id, &head.headers).await;
         self.metrics.denials.inc_by(admitted.is_err().into());
         let admission = visit.open(admitted?);
-        heads::rewrite(&mut head.headers, &id, visit.peer);
+        heads::rewrite(&mut head.headers, &id, visit.peer, self.config.scheme());
         let delivered = self.deliver(&admission.service, &head, visit.watch(body, ())).await;
         let status =
             delivered.as_ref().map_or_else(|refusal| refusal.status, |(response, _)| response.status());
@@ -58,6 +58,7 @@ impl Proxy {
         self.metrics.answered(&id, status, began.elapsed());
         let (mut response, flight) = delivered?;
         *response.version_mut() = head.version;
+        heads::prefix_location(response.headers_mut(), &head.headers, &id);
         Ok(response.map(|body| visit.watch(body, (flight, admission))))
     }
 
