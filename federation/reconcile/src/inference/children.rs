@@ -7,6 +7,8 @@ use siphasher::sip::SipHasher13;
 
 /// The annotation of a Deployment with the hash of its revision.
 pub const REVISION: &str = "muster.sh/inference-revision";
+/// The annotation of a template by which `kubectl rollout restart` replaces the replicas.
+pub const RESTARTED: &str = "kubectl.kubernetes.io/restartedAt";
 const COMPONENT_LABEL: &str = "component";
 /// The beginnings of the annotations that the Deployments take from their InferenceService.
 const PASSED_ON: [&str; 3] =
@@ -56,11 +58,13 @@ impl Revision {
 /// Gives a Deployment this revision.
 pub fn set_revision(deployment: &mut Value, component: Component, revision: &Revision) {
     let mut template = revision.template.clone();
-    let labels = &mut template["metadata"]["labels"];
-    labels[COMPONENT_LABEL] = json!(component.word());
+    template["metadata"]["labels"][COMPONENT_LABEL] = json!(component.word());
     let spec = &mut deployment["spec"];
-    spec["selector"] =
-        json!({"matchLabels": {SERVICE_LABEL: labels[SERVICE_LABEL], COMPONENT_LABEL: component.word()}});
+    if let Some(time) = spec["template"]["metadata"]["annotations"].get(RESTARTED) {
+        template["metadata"]["annotations"][RESTARTED] = time.clone();
+    }
+    let service = &template["metadata"]["labels"][SERVICE_LABEL];
+    spec["selector"] = json!({"matchLabels": {SERVICE_LABEL: service, COMPONENT_LABEL: component.word()}});
     spec["template"] = template;
     // An old replica stops only after a new one is ready, so a broken version takes no capacity away.
     spec["strategy"] =

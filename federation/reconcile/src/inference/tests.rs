@@ -5,6 +5,7 @@ use muster_kubeapi::kinds::{StoredKind, render};
 use muster_model::*;
 use serde_json::{Value, json};
 
+use super::children::RESTARTED;
 use super::reconciler::SERVICES;
 use crate::driver_tests::Hub;
 use crate::writes;
@@ -141,6 +142,18 @@ fn the_autoscaler_chooses_the_replicas_within_the_range() {
     assert_eq!(children(&hub), "iris-predictor: 4 x iris@2, 100%");
     serve(&mut hub, "maxReplicas: 3");
     assert_eq!(children(&hub), "iris-predictor: 3 x iris@2, 100%");
+}
+
+#[test]
+fn a_restart_of_the_predictor_is_not_undone() {
+    let mut hub = with_model();
+    serve(&mut hub, "minReplicas: 1");
+    let mut restarted = shown(&hub, kinds::DEPLOYMENT, "iris-predictor");
+    restarted["spec"]["template"]["metadata"]["annotations"][RESTARTED] = json!("noon");
+    hub.store(StoredKind::named("Deployment").unwrap(), &restarted.to_string());
+    serve(&mut hub, "minReplicas: 2");
+    let deployment = shown(&hub, kinds::DEPLOYMENT, "iris-predictor");
+    assert_eq!(deployment["spec"]["template"], restarted["spec"]["template"]);
 }
 
 #[test]
