@@ -117,6 +117,7 @@ pub async fn serve() -> anyhow::Result<()> {
             "/head",
             any(|request: Request| async move { format!("{} {:?}", request.uri(), request.headers()) }),
         )
+        .route("/ponder", any(ponder))
         .route("/break", any(break_connection))
         .route("/broken", any(|| async { BROKEN.load(Ordering::Relaxed).to_string() }));
     let listener = tokio::net::TcpListener::bind((
@@ -125,6 +126,11 @@ pub async fn serve() -> anyhow::Result<()> {
     ))
     .await?;
     Ok(axum::serve(listener.tap_io(|stream| drop(stream.set_nodelay(true))), router).await?)
+}
+
+/// Reads the whole request, and never answers.
+async fn ponder(_question: String) {
+    std::future::pending().await
 }
 
 async fn break_connection() {

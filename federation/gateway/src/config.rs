@@ -21,6 +21,8 @@ pub struct Config {
     pub replica_wait: Duration,
     /// The time after which a caller's connection without progress is closed.
     pub idle_timeout: Duration,
+    /// The time for which a replica may work on a whole request before its answer begins.
+    pub answer_timeout: Duration,
 }
 
 impl Config {

@@ -61,7 +61,7 @@ async fn converse(proxy: Arc<Proxy>, arrival: Arrival, stop: CancellationToken) 
             ended = &mut connection => return Ok(ended?),
             _ = checks.tick() => {}
         }
-        anyhow::ensure!(visit.idle_for() < proxy.config.idle_timeout, "no progress");
+        anyhow::ensure!(!visit.has_stalled(proxy.config.idle_timeout), "no progress");
         anyhow::ensure!(visit.admission().is_none_or(|open| proxy.upholds(&open)), "the right has ended");
         if stop.is_cancelled() {
             connection.as_mut().graceful_shutdown();

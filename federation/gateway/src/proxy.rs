@@ -1,7 +1,7 @@
 //! The way of one request: admit the caller, choose a replica, and try another only if the first has received nothing.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use axum::body::Body;
 use http::request::Parts;
@@ -51,7 +51,9 @@ impl Proxy {
         self.metrics.denials.inc_by(admitted.is_err().into());
         let admission = visit.open(admitted?);
         heads::rewrite(&mut head.headers, &id, visit.peer, self.config.scheme());
-        let delivered = self.deliver(&admission.service, &head, visit.watch(body, ())).await;
+        let delivery = self.deliver(&admission.service, &head, visit.watch(body, ()));
+        let limit = self.config.answer_timeout;
+        let delivered = visit.await_answer(delivery, limit).await.unwrap_or_else(|| Err(too_slow(limit)));
         let status =
             delivered.as_ref().map_or_else(|refusal| refusal.status, |(response, _)| response.status());
         admission.service.count_answer(status);
@@ -159,6 +161,14 @@ fn too_many() -> Refusal {
     let message =
         format!("the Service has {IN_FLIGHT_MAX} requests in flight at this gateway; try again later");
     Refusal::new(StatusCode::TOO_MANY_REQUESTS, message)
+}
+
+fn too_slow(limit: Duration) -> Refusal {
+    let message = format!(
+        "the serving replica began no answer within {} s; ask for a stream, or raise the gateway's --answer-timeout",
+        limit.as_secs()
+    );
+    Refusal::new(StatusCode::GATEWAY_TIMEOUT, message)
 }
 
 fn broken(replica: &ReplicaRoute, reason: &str) -> Refusal {

@@ -2,13 +2,14 @@
 
 use std::net::IpAddr;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use axum::body::Body;
 use bytes::Bytes;
-use http_body::{Frame, SizeHint};
+use http_body::{Body as _, Frame, SizeHint};
 use hyper::body::Incoming;
 use muster_api::gateway::Caller;
 use muster_strangers::Visitor;
@@ -22,6 +23,9 @@ pub struct Visit {
     visitor: Arc<Visitor>,
     progress: Mutex<Instant>,
     open: Mutex<Weak<Admission>>,
+    /// Whether the last body that was watched has ended.
+    has_whole_body: AtomicBool,
+    awaits_answer: AtomicBool,
 }
 
 /// The basis on which a request was admitted.
@@ -40,14 +44,46 @@ struct Watched<T> {
 
 impl Visit {
     pub fn new(peer: IpAddr, visitor: Arc<Visitor>) -> Arc<Visit> {
-        Arc::new(Visit { peer, visitor, progress: Mutex::new(Instant::now()), open: Mutex::default() })
+        Arc::new(Visit {
+            peer,
+            visitor,
+            progress: Mutex::new(Instant::now()),
+            open: Mutex::default(),
+            has_whole_body: AtomicBool::new(false),
+            awaits_answer: AtomicBool::new(false),
+        })
     }
 
     pub fn note_progress(&self) {
         *self.progress.lock() = Instant::now();
     }
 
-    pub fn idle_for(&self) -> Duration {
+    /// Whether nothing has moved for this long. A replica that works on a whole request has its own limit.
+    pub fn has_stalled(&self, limit: Duration) -> bool {
+        let is_working =
+            self.awaits_answer.load(Ordering::Relaxed) && self.has_whole_body.load(Ordering::Relaxed);
+        !is_working && self.idle_for() >= limit
+    }
+
+    /// Waits for the start of an answer. Returns `None` once nothing has moved for this long.
+    pub async fn await_answer<T>(&self, answer: impl Future<Output = T>, limit: Duration) -> Option<T> {
+        let silence = async {
+            while let Some(rest) = limit.checked_sub(self.idle_for()) {
+                tokio::time::sleep(rest).await;
+            }
+        };
+        self.awaits_answer.store(true, Ordering::Relaxed);
+        let answer = tokio::select! {
+            biased;
+            answer = answer => Some(answer),
+            () = silence => None,
+        };
+        self.note_progress();
+        self.awaits_answer.store(false, Ordering::Relaxed);
+        answer
+    }
+
+    fn idle_for(&self) -> Duration {
         self.progress.lock().elapsed()
     }
 
@@ -67,6 +103,7 @@ impl Visit {
 
     /// Returns a body whose parts count as progress, and which keeps `held` until it ends.
     pub fn watch(self: &Arc<Self>, body: Incoming, held: impl Send + Unpin + 'static) -> Body {
+        self.has_whole_body.store(body.is_end_stream(), Ordering::Relaxed);
         Body::new(Watched { body, visit: Arc::clone(self), _held: held })
     }
 }
@@ -81,6 +118,8 @@ impl<T: Unpin> http_body::Body for Watched<T> {
     ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
         let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
         self.visit.note_progress();
+        let has_ended = frame.is_none() || self.body.is_end_stream();
+        self.visit.has_whole_body.store(has_ended, Ordering::Relaxed);
         Poll::Ready(frame)
     }
 

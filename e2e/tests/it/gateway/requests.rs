@@ -122,11 +122,23 @@ async fn large_bodies_stream_and_slow_callers_block_nobody() {
     world.wait_for_row("two open requests", |row| row["traffic"]["inFlight"] == 2).await;
 
     world.run("kubectl annotate service web muster.sh/public=true").await;
-    let (_gateway, url) = world.second_gateway("--idle-timeout 2s").await;
+    let (_gateway, url) = world.second_gateway("--idle-timeout 2s --answer-timeout 4s").await;
     let caller = Caller::new(&format!("{url}/default/web"), "");
     caller.wait_for("200").await;
     let mut unfinished = tokio::net::TcpStream::connect(url.trim_start_matches("http://")).await.unwrap();
     unfinished.write_all(b"GET /default/web HTTP/1.1\r\nHo").await.unwrap();
     OpenEcho::open(&caller).await.wait_for_end().await;
     assert_eq!(unfinished.read(&mut [0]).await.unwrap(), 0);
+
+    // A replica that works on a whole request outlasts the idle timeout. A caller who stops sending does not.
+    let endless = Body::from_stream(futures::stream::pending::<std::io::Result<Bytes>>());
+    let (get, post, stalled) = tokio::join!(
+        caller.ask("/ponder", None),
+        caller.ask("/ponder", Some("why?".into())),
+        caller.open("/ponder", Some(endless))
+    );
+    for answer in [get, post] {
+        assert!(answer.starts_with("504") && answer.contains("within 4 s"), "{answer}");
+    }
+    assert!(stalled.is_err(), "{stalled:?}");
 }

@@ -65,6 +65,9 @@ pub struct GatewayArgs {
     /// Time without progress of a request or its answer after which the connection is closed
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = parse_duration)]
     idle_timeout: Duration,
+    /// Time for which a replica may work before its answer begins; then the caller gets 504. At least --idle-timeout
+    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = parse_duration)]
+    answer_timeout: Duration,
     /// Address for /metrics and /readyz, which need no token
     #[arg(long, value_name = "ADDRESS:PORT")]
     metrics_address: Option<SocketAddr>,
@@ -127,7 +130,8 @@ impl GatewayArgs {
             None => reachable(&listeners.tunnels, "--tunnel-address")?.to_string(),
         };
         let GatewayArgs { hub_grace, replica_wait, idle_timeout, .. } = *self;
-        Ok(Config { url, tunnel_address, tls, hub_grace, replica_wait, idle_timeout })
+        let answer_timeout = self.answer_timeout.max(idle_timeout);
+        Ok(Config { url, tunnel_address, tls, hub_grace, replica_wait, idle_timeout, answer_timeout })
     }
 }
 
