@@ -62,15 +62,13 @@ impl Inner {
         let fence = self.fence(&mut pod)?;
         let copies = copies(&pod, self.dataset_volume.as_ref());
         let manifests = self.manifests(&pod, fence.as_ref(), &copies).await?;
+        // Documents that no Pod in the view names are deleted, so the lock is held until the view has this one.
+        let needs_turn = mark.is_none() && !names(&pod).is_empty();
+        let turn = if needs_turn { Some(self.documents.turn.lock().await) } else { None };
         let Created { object, refusal } = match mark {
             Some(mark) => Created { object: self.marked(&pod, &mark).await?, refusal: None },
             None => {
                 self.lock_begun().insert(id.clone());
-                // A Pod that references no documents need not wait for the lock.
-                let _turn = match names(&pod).is_empty() {
-                    true => None,
-                    false => Some(self.documents.turn.lock().await),
-                };
                 let created = async {
                     started.warnings.extend(self.create_documents(&pod).await?);
                     self.create_first_admitted(&pod, &manifests, &copies).await
@@ -81,6 +79,7 @@ impl Inner {
         };
         started.warnings.extend(missing_class(&pod.template, &object));
         self.view.apply_pod(&object);
+        drop(turn);
         let Some(seen) = self.view.pod(&id).filter(|seen| seen.is_gated && seen.deletion.is_none()) else {
             return Ok(Started::default());
         };
