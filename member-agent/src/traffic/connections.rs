@@ -5,8 +5,10 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use axum::body::Body;
 use bytes::Bytes;
 use futures::{SinkExt, StreamExt};
+use http::header::CONTENT_TYPE;
 use http::{Request, Response};
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{Builder, SendRequest};
@@ -15,6 +17,7 @@ use muster_api::gateway::tunnel::HEAD_MAX_BYTES;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
+use tokio::sync::Semaphore;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::io::{CopyToBytes, SinkWriter, StreamReader};
 use tokio_util::sync::PollSender;
@@ -27,6 +30,9 @@ const IDLE_MAX: Duration = Duration::from_secs(1);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const DIRECT_TIMEOUT: Duration = Duration::from_millis(1_500);
 const DIRECT_AGAIN: Duration = Duration::from_secs(30);
+/// The connections to one server that are opened at a time. Common servers have a backlog of 5, and a larger crowd, as after a
+/// wake-up, leaves connections that look open but were never accepted.
+const DIALS_MAX: usize = 4;
 
 /// A pod and its declared port.
 pub(super) type Address = (PodId, u16);
@@ -37,10 +43,11 @@ pub(super) struct Connections {
     idle: Mutex<BTreeMap<Address, Vec<Idle>>>,
     /// When a direct dial last failed. A server may listen only on its loopback address, or a policy may keep the agent out.
     indirect: Mutex<BTreeMap<Address, Instant>>,
+    dials: Mutex<BTreeMap<Address, Arc<Semaphore>>>,
 }
 
 struct Idle {
-    sender: SendRequest<Incoming>,
+    sender: SendRequest<Body>,
     since: Instant,
 }
 
@@ -54,11 +61,12 @@ pub(super) enum Miss {
 
 impl Connections {
     pub(super) fn new(backend: Arc<dyn Backend>) -> Connections {
-        Connections { backend, idle: Mutex::default(), indirect: Mutex::default() }
+        Connections { backend, idle: Mutex::default(), indirect: Mutex::default(), dials: Mutex::default() }
     }
 
     pub(super) fn close_old(&self) {
         self.indirect.lock().retain(|_, failed| failed.elapsed() < DIRECT_AGAIN);
+        self.dials.lock().retain(|_, dials| Arc::strong_count(dials) > 1);
         self.idle.lock().retain(|_, idle| {
             idle.retain(|idle| idle.since.elapsed() < IDLE_MAX);
             !idle.is_empty()
@@ -69,7 +77,7 @@ impl Connections {
     pub(super) async fn send(
         self: Arc<Self>,
         address: Address,
-        request: Request<Incoming>,
+        request: Request<Body>,
     ) -> Result<Response<Incoming>, Miss> {
         let mut sender = match self.take_idle(&address) {
             Some(sender) => sender,
@@ -82,6 +90,14 @@ impl Connections {
                 Some(_) => Miss::NotDelivered("it has closed the connection".to_owned()),
                 None => Miss::Unknown(error.into_error()),
             })?;
+        // llama-server closes the connection after a stream, without saying so.
+        if response
+            .headers()
+            .get(CONTENT_TYPE)
+            .is_some_and(|kind| kind.as_bytes().starts_with(b"text/event-stream"))
+        {
+            return Ok(response);
+        }
         // The server's idle time starts with its last write, which may be long before a slow caller has read it.
         let since = Instant::now();
         tokio::spawn(async move {
@@ -92,7 +108,7 @@ impl Connections {
         Ok(response)
     }
 
-    fn take_idle(&self, address: &Address) -> Option<SendRequest<Incoming>> {
+    fn take_idle(&self, address: &Address) -> Option<SendRequest<Body>> {
         let mut all = self.idle.lock();
         let idle = all.get_mut(address)?;
         let usable = std::iter::from_fn(|| idle.pop())
@@ -100,13 +116,19 @@ impl Connections {
         usable.map(|idle| idle.sender)
     }
 
-    async fn connect(&self, address: &Address) -> anyhow::Result<SendRequest<Incoming>> {
+    /// Opens a connection that is not shared.
+    pub(super) async fn connect(&self, address: &Address) -> anyhow::Result<SendRequest<Body>> {
+        let dials = Arc::clone(
+            self.dials.lock().entry(address.clone()).or_insert_with(|| Arc::new(Semaphore::new(DIALS_MAX))),
+        );
+        let turn = tokio::time::timeout(CONNECT_TIMEOUT, dials.acquire()).await;
+        let _turn = turn.map_err(|_| anyhow::anyhow!("it accepts connections too slowly"))??;
         if let Some(stream) = self.dial(address).await {
             stream.set_nodelay(true)?;
             return handshake(stream).await;
         }
         let (pod, port) = address.clone();
-        let opened = tokio::time::timeout(CONNECT_TIMEOUT, self.backend.forward(pod, port)).await;
+        let opened = tokio::time::timeout(CONNECT_TIMEOUT, self.backend.forward_to_server(pod, port)).await;
         let exec = opened.map_err(|_| anyhow::anyhow!("its port {port} accepts no connection"))??;
         self.indirect.lock().entry(address.clone()).or_insert_with(Instant::now);
         handshake(stream_of(exec)).await
@@ -125,10 +147,10 @@ impl Connections {
 
 async fn handshake(
     stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-) -> anyhow::Result<SendRequest<Incoming>> {
+) -> anyhow::Result<SendRequest<Body>> {
     let (mut sender, connection) =
         Builder::new().max_buf_size(HEAD_MAX_BYTES).handshake(TokioIo::new(stream)).await?;
-    tokio::spawn(connection);
+    tokio::spawn(connection.with_upgrades());
     sender.ready().await?;
     Ok(sender)
 }
