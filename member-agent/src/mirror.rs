@@ -28,6 +28,13 @@ pub(crate) struct PodDetail {
 }
 
 impl PodDetail {
+    pub(crate) fn failed_probe(&self) -> Option<&str> {
+        self.waits_for
+            .as_ref()
+            .filter(|(reason, _)| reason == Layer::PROBE_FAILS)
+            .map(|(_, result)| result.as_str())
+    }
+
     /// Returns the layer, reason and message of a wait that will not resolve by itself.
     pub(crate) fn fault(&self) -> Option<(Layer, &str, &str)> {
         let of_container = || {
@@ -55,7 +62,10 @@ pub(crate) fn node_name(member: &MemberName, node: u32) -> String {
 /// Builds a pod's mirror. An empty `node` means that the pod is not bound yet.
 pub(crate) fn mirror(view: &PodView<'_>, detail: &PodDetail, node: String) -> PodMirror {
     let end = view.pod.end();
-    let waits_for = detail.waits_for.as_ref().filter(|_| view.pod.state == PodState::Starting);
+    let waits_for = detail
+        .waits_for
+        .as_ref()
+        .filter(|_| view.pod.state == PodState::Starting || detail.failed_probe().is_some());
     let says = waits_for.or(detail.held_back.as_ref());
     let started = match &view.pod.state {
         PodState::Running { since } => Some(*since),

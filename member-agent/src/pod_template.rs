@@ -27,6 +27,7 @@ pub(crate) fn of(start: &PodStart, child: Option<&ChildPod<'_>>) -> Result<Value
     if start.attempt.spec.rules.serving.is_some() {
         port_variable::add_declared(&mut template);
     }
+    port_variable::offer_to_leader(&mut template);
     if let Some(failures) = start.index_failures {
         template["metadata"]["annotations"][INDEX_FAILURE_COUNT] = failures.to_string().into();
     }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use muster_member_machine::{EndReason, Observation, PodEnd, PodId, PodStart, PodStop};
-use muster_model::{ContainerExit, DurationMs, Epoch, MemberName, TimeMs, Uid};
+use muster_model::{ContainerExit, DurationMs, Epoch, Layer, MemberName, TimeMs, Uid};
 use muster_proto::federation::AttemptDocuments;
 use tokio::sync::{Notify, mpsc};
 use tokio_util::task::AbortOnDropHandle;
@@ -300,7 +300,10 @@ fn tell_details(pods: &[ObservedPod], reported: &mut BTreeMap<PodId, PodDetail>,
         let (containers, restarts) = (pod.containers.clone(), pod.restarts);
         let waits_for = match &pod.state {
             PodState::Pending { reason, message } => Some((reason.clone(), message.clone())),
-            PodState::Running { .. } | PodState::Ended(_) | PodState::Unknown { .. } => None,
+            PodState::Running { .. } => {
+                pod.failed_probe.clone().map(|result| (Layer::PROBE_FAILS.to_owned(), result))
+            }
+            PodState::Ended(_) | PodState::Unknown { .. } => None,
         };
         let (node, created) = (pod.node.clone(), pod.created_ms.map(TimeMs));
         let address = pod.address.clone();

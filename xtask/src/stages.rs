@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  build --+-- unit --- e2e --+-- cluster --- kube-1* --- bench --- workbench*    tests with deadlines
-//!  tools --+-- kubernetes ----+-- kube-2* --- manual* --- training*
+//!  tools --+-- kubernetes ----+-- kube-2* --- manual* --- training* --- models*
 //!          +-- add-ons* ------+
 //!          +-- check, mutants*, sim, ...                           use the time that these leave
 //!
@@ -28,18 +28,18 @@ pub struct Stage {
 /// The budget of the run of CI.
 pub const CI_MINUTES: u64 = 35;
 /// The budget of a run with `--full`.
-pub const FULL_MINUTES: u64 = 85;
+pub const FULL_MINUTES: u64 = 95;
 /// The stage that all runs need.
 pub const BUILD: &str = "build";
 /// The stages of `--quick`.
 pub const QUICK: [&str; 3] = ["tidy", BUILD, "unit"];
 /// The stages that only `--full` runs. Suites with large outside programs belong here.
-pub const FULL_ONLY: [&str; 8] =
-    ["add-ons", "kube-1", "kube-2", "manual", "training", "workbench", "production", "mutants"];
+pub const FULL_ONLY: [&str; 9] =
+    ["add-ons", "kube-1", "kube-2", "manual", "training", "models", "workbench", "production", "mutants"];
 
 /// Each stage with those that it follows, its niceness, its budget and its command.
 #[rustfmt::skip]
-pub static STAGES: [Stage; 25] = [
+pub static STAGES: [Stage; 26] = [
     stage("tidy",       &[],                      0,  2, "xtask tidy"),
     stage(BUILD,        &[],                      0, 18, "xtask build"),
     stage("tools",      &[],                      5, 20, TOOLS),
@@ -52,7 +52,8 @@ pub static STAGES: [Stage; 25] = [
     stage("kube-2",     &["e2e", "add-ons"],      0, 16, "kube -- nextest --profile kube-2"),
     stage("manual",     &["kube-2"],              0,  4, "kube -- nextest --profile manual"),
     stage("training",   &["manual"],              0, 25, "kube --no-add-ons --clusters 1 -- nextest --profile training"),
-    stage("workbench",  &["bench", "add-ons"],    0, 15, "kube --no-add-ons --clusters 1 -- nextest --profile workbench"),
+    stage("models",     &["training"],            0, 10, "nextest --profile models"),
+    stage("workbench",  &["bench", "add-ons"],    0, 25, "kube --no-add-ons --clusters 1 -- nextest --profile workbench"),
     stage("production", &["workbench"],           0, 15, "kube --no-add-ons -- nextest --profile production"),
     stage("bench",       &["e2e", "kube-1"],       0,  2, "bench all --smoke"),
     stage("scripts",    &[BUILD],                15,  5, "xtask scripts"),
@@ -71,8 +72,8 @@ pub static STAGES: [Stage; 25] = [
 const TOOLS: &str = "e2e/kube/build --cache kubectl-1.34 kubectl-1.32 helm moto python-client sdks kfp generator stern k9s clients ec2-metadata-mock kubectl-kueue seaweedfs";
 /// Installs the parts of real clusters.
 const KUBERNETES: &str = "e2e/kube/build --cache kube-apiserver kube-controller-manager kube-scheduler kubelet etcd coredns dra-driver";
-/// Installs the controllers that tests compare with, Ray and PyTorch.
-const ADD_ONS: &str = "e2e/kube/build --cache jobset trainer training-operator lws kuberay kueue kwok karpenter ray training workbench";
+/// Installs the controllers that tests compare with, Ray, PyTorch and the model servers.
+const ADD_ONS: &str = "e2e/kube/build --cache jobset trainer training-operator lws kuberay kueue kwok karpenter ray training workbench smollm";
 
 const fn stage(
     name: &'static str,

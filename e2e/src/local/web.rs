@@ -110,7 +110,13 @@ pub fn deployment(pod: &Value) -> Value {
 #[tokio::main(flavor = "current_thread")]
 pub async fn serve() -> anyhow::Result<()> {
     let answer = std::env::var("ANSWER")?;
+    let after_reading = {
+        let answer = answer.clone();
+        any(move |_question: bytes::Bytes| std::future::ready(answer.clone()))
+    };
     let router = Router::new()
+        .route("/read", after_reading.clone())
+        .route("/v1/chat/completions", after_reading)
         .route("/", any(move || std::future::ready(answer.clone())))
         .route("/echo", any(|request: Request| async { request.into_body() }))
         .route(

@@ -76,7 +76,9 @@ mod tests {
 
     use super::*;
 
-    const ALL: [Tool; 32] = [
+    const ALL: [Tool; 34] = [
+        Tool::Serving,
+        Tool::SmolLm,
         Tool::Workbench,
         Tool::Training,
         Tool::Sdks,

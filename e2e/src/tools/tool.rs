@@ -66,6 +66,10 @@ pub enum Tool {
     Training,
     /// Such an environment with uv, rsync, TensorBoard, MLflow and JupyterLab.
     Workbench,
+    /// Such an environment with `llama-server`, OpenAI's client and KServe's SDK.
+    Serving,
+    /// SmolLM2-135M-Instruct as a GGUF file, in the folder `smollm-gguf`.
+    SmolLm,
     /// The peer of the transfer benchmark.
     Rclone,
 }
@@ -106,6 +110,8 @@ impl Tool {
             Tool::SeaweedFs => "seaweedfs",
             Tool::Training => "training",
             Tool::Workbench => "workbench",
+            Tool::Serving => "serving",
+            Tool::SmolLm => "smollm",
             Tool::Rclone => "rclone",
         }
     }

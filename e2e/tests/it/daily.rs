@@ -13,7 +13,7 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use tokio::process::Command;
 
-const PATIENCE: Duration = Duration::from_mins(10);
+const PATIENCE: Duration = Duration::from_mins(30);
 
 /// A user's machine.
 pub struct Desk<'a> {
@@ -128,6 +128,26 @@ async fn pipelines_return_what_kfp_local_returns() {
 #[tokio::test]
 async fn a_pipeline_leads_from_raw_data_to_a_served_model() {
     passes("pipeline_recipe").await;
+}
+
+#[tokio::test]
+async fn a_model_is_fetched_once_sleeps_and_wakes() {
+    passes("serve").await;
+}
+
+#[tokio::test]
+async fn models_are_called_by_name_and_their_tokens_are_counted() {
+    passes("openai_api").await;
+}
+
+#[tokio::test]
+async fn a_model_wakes_at_its_weights_and_follows_its_gpus() {
+    passes("serving_gpus").await;
+}
+
+#[tokio::test]
+async fn runtimes_transformers_leaders_and_websockets_serve() {
+    passes("kserve_forms").await;
 }
 
 #[cfg(debug_assertions)]

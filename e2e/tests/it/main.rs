@@ -33,6 +33,7 @@ mod job_sets;
 mod journey;
 mod kube;
 mod kubectl;
+mod language_models;
 mod leader_worker_sets;
 mod lines;
 mod lost_hub;

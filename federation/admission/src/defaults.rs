@@ -7,9 +7,10 @@ use muster_kubeapi::kinds::{
     StoredKind, Warning, keep_container_defaults, model_uses, render, resume_for_queue,
 };
 use muster_kubeapi::refusal::invalid;
-use muster_model::{Key, Object};
+use muster_model::{Key, Object, kinds};
 use serde_json::{Value, json};
 
+use crate::inference;
 use crate::metadata::meta_of;
 use crate::namespace::{complete_child, label, resume, set_container_defaults, set_uid};
 use crate::verdict::Refusal;
@@ -35,7 +36,7 @@ pub fn complete(
         return Ok(None);
     }
     pin_models(state, kind, &key.namespace, object)?;
-    match base {
+    let (caveat, old) = match base {
         Base::New { uid, .. } => {
             copy_runtime(state, kind, &key.namespace, object);
             set_uid(object, *uid);
@@ -43,10 +44,14 @@ pub fn complete(
             resume(state, kind, &key.namespace, object);
             canonicalize(&kind.resource, object);
             label(state, kind, &key.namespace, object);
-            Ok(None)
+            (None, None)
         }
-        Base::Stored { old, shown, .. } => Ok(complete_changed(state, kind, object, old, shown)),
+        Base::Stored { old, shown, .. } => (complete_changed(state, kind, object, old, shown), Some(&*shown)),
+    };
+    if key.is(kinds::INFERENCE_SERVICE) {
+        inference::complete(state, &key.namespace, object, old)?;
     }
+    Ok(caveat)
 }
 
 /// Embeds the runtime that a new object names, if its kind has runtimes and the hub stores that one.

@@ -16,6 +16,7 @@ mod children;
 mod claims;
 mod defaults;
 mod files;
+mod inference;
 mod levels;
 mod limits;
 pub mod metadata;

@@ -17,6 +17,9 @@ pub mod tunnel {
     pub const NOT_DELIVERED: &str = "x-muster-not-delivered";
     /// The value of that header from an agent that is about to exit.
     pub const LEAVING: &str = "its agent is stopping";
+    /// The header by which a request asks for a WebSocket, and by which an answer of 200 says that the replica has
+    /// accepted it. The two bodies then carry its bytes.
+    pub const WEBSOCKET: &str = "x-muster-websocket";
     /// The request header with the caller's `Host`.
     pub const HOST: &str = "x-forwarded-host";
     /// The most requests in flight.
@@ -88,6 +91,8 @@ pub struct RouteTable {
     /// The certificates of the authorities that sign members' certificates, as DER in base64.
     pub authorities: Vec<String>,
     pub services: Vec<ServiceRoute>,
+    /// Whether all hub replicas answer questions about models, and take counts of tokens.
+    pub knows_models: bool,
 }
 
 /// A Service and its ready replicas.
@@ -103,6 +108,12 @@ pub struct ServiceRoute {
     pub replicas: Vec<ReplicaRoute>,
     /// The reason why no replica is ready; otherwise empty.
     pub reason: String,
+    /// Whether a request starts a replica when there is none.
+    pub wakes: bool,
+    /// The Service's own limit on the time until an answer begins.
+    pub timeout_seconds: Option<u64>,
+    /// Whether OpenAI's API offers it under its name.
+    pub is_model: bool,
 }
 
 /// The way to a ready replica.
@@ -140,8 +151,16 @@ impl CallerReview {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Caller {
     pub token: String,
-    /// `NAMESPACE/NAME`.
+    /// `NAMESPACE/NAME`. With `forModels` it may also be a name alone, `*` for all models, or empty for none.
     pub service: String,
+    /// Whether the token was shown to OpenAI's API, which also takes keys.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub for_models: bool,
+}
+
+impl Caller {
+    /// The `service` that asks for all models.
+    pub const ALL_MODELS: &str = "*";
 }
 
 /// One verdict for each caller, in their order.
@@ -159,6 +178,10 @@ pub struct CallerVerdict {
     pub code: u16,
     /// The reason for a refusal.
     pub message: String,
+    /// The token's user.
+    pub user: String,
+    /// With `forModels`, the matching Services that the user has the right to, as `NAMESPACE/NAME`.
+    pub services: Vec<String>,
 }
 
 /// Selects Services.
@@ -196,6 +219,8 @@ pub struct ServiceRow {
     pub ready: u64,
     /// The reason why no replica is ready; otherwise empty.
     pub reason: String,
+    /// Whether a request starts a replica when there is none.
+    pub wakes: bool,
     /// The sum over all gateways.
     pub traffic: Traffic,
     /// The price per hour of the listed replicas.

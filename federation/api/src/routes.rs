@@ -46,8 +46,10 @@ use crate::replicas::{OwnReplica, ReplicaList, Upgrade};
 use crate::route::Route;
 use crate::sessions::{LoginCode, LoginRequest, Session};
 use crate::store::{StoreQuery, StoreUse};
+use crate::tokens::{TokenBatch, TokenQuery, TokenReport};
 use crate::users::{
-    CredentialList, IssueRequest, IssuedCredential, Login, OidcProvider, RenewRequest, UserRequest,
+    CredentialList, IssueRequest, IssuedCredential, IssuedKey, KeyRequest, Login, OidcProvider, RenewRequest,
+    UserRequest,
 };
 
 /// Defines each route as a static, and lists them all in `openapi`, so that the document cannot miss one.
@@ -189,6 +191,12 @@ routes! {
     REPORT_GATEWAY: POST "/muster/v1/gateways/{name}/report", (), GatewayReport => OK RouteTable;
     /// Says which callers of a gateway have the right to their Services.
     REVIEW_CALLERS: POST "/muster/v1/gateways/{name}/callers", (), CallerReview => OK CallerVerdicts;
+    /// Takes the tokens that a gateway has counted.
+    COUNT_TOKENS: POST "/muster/v1/gateways/{name}/tokens", (), TokenBatch => OK Empty;
+    /// Sums the tokens of language models, with their cost.
+    TOKENS: GET "/muster/v1/tokens", TokenQuery, () => OK TokenReport;
+    /// Issues a key with which the user can only call models.
+    ISSUE_KEY: POST "/muster/v1/modelkeys", (), KeyRequest => CREATED IssuedKey;
 
     /// Creates a one-time code that opens the console with the caller's credential, which must not be a session.
     CREATE_LOGIN_CODE: POST "/muster/v1/logincodes", (), Empty => CREATED LoginCode;

@@ -30,6 +30,24 @@ pub struct RenewRequest {
     pub request: String,
 }
 
+/// Asks for a key: a token of the user who sends this, which can only call models.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct KeyRequest {
+    /// The key also ends with the credential that asks for it, or after a day if that is an OIDC token.
+    pub ttl_seconds: u64,
+}
+
+/// A new key for OpenAI's API.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct IssuedKey {
+    pub key: String,
+    /// The name of its record.
+    pub id: String,
+    pub expires_at: String,
+}
+
 /// A user's new token or certificate, with everything else that a kubeconfig needs.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]

@@ -17,6 +17,8 @@ pub const EVENT_TTL: DurationMs = DurationMs::HOUR;
 pub const LOGIN_CODE_TTL: DurationMs = DurationMs::from_secs(300);
 /// How long the result of a pipeline's step can be reused, if the store keeps its files that long.
 pub const STEP_CACHE_TTL: DurationMs = DurationMs::from_secs(30 * 24 * 3600);
+/// How long counts of tokens are kept: enough to compare a month with that of the year before.
+const TOKEN_DAY_TTL: DurationMs = DurationMs::from_secs(400 * 24 * 3600);
 /// How long a finished job without a TTL was kept below `level::KEPT_JOBS`.
 pub const FINISHED_TTL: DurationMs = DurationMs::from_secs(7 * 24 * 3600);
 /// How long a fault is kept after its end.
@@ -315,6 +317,7 @@ pub fn expires_at(object: &Object) -> Option<TimeMs> {
         Status::Opaque if object.key.is(kinds::EVENT) => Some(object.meta.created.plus(EVENT_TTL)),
         Status::Opaque if object.key.is(kinds::LOGIN_CODE) => Some(object.meta.created.plus(LOGIN_CODE_TTL)),
         Status::Opaque if object.key.is(kinds::STEP_CACHE) => Some(object.meta.created.plus(STEP_CACHE_TTL)),
+        Status::Opaque if object.key.is(kinds::TOKEN_DAY) => Some(object.meta.created.plus(TOKEN_DAY_TTL)),
         Status::Budget(budget) => Some(budget.next_change()),
         Status::JoinToken(token) => Some(token.expires),
         Status::Dataset(dataset) => dataset.earlier.iter().map(|old| old.expires).min(),

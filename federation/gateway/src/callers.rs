@@ -37,14 +37,18 @@ pub struct Callers {
 /// The decisions, which take the time as an input.
 struct Known {
     grace: Duration,
-    callers: HashMap<Caller, Times>,
+    callers: HashMap<Caller, Entry>,
 }
 
-struct Times {
+struct Entry {
     /// The start of the last question that the hub answered with yes.
     confirmed: Instant,
     used: Instant,
+    grant: Grant,
 }
+
+/// The hub's yes to a caller.
+pub type Grant = Arc<CallerVerdict>;
 
 impl Callers {
     pub fn new(hub: Arc<dyn Hub>, grace: Duration) -> Callers {
@@ -52,26 +56,34 @@ impl Callers {
         Callers { hub, known: Mutex::new(known), questions: Semaphore::new(QUESTIONS_MAX) }
     }
 
-    pub fn is_known(&self, caller: &Caller) -> bool {
-        self.known.lock().admits(caller, Instant::now())
+    /// Whether a known caller still has the right to this Service.
+    pub fn may_call(&self, caller: &Caller, id: &str) -> bool {
+        let grant = self.known.lock().admits(caller, Instant::now());
+        grant.is_some_and(|grant| !caller.for_models || grant.services.iter().any(|own| own == id))
     }
 
     /// Admits a known caller, or asks the hub and remembers its yes.
-    pub async fn admit(&self, caller: &Caller) -> Result<(), Refusal> {
-        if !self.is_known(caller) {
-            let asked = self.check(caller).await?;
-            self.known.lock().add(caller.clone(), asked);
+    pub async fn admit(&self, caller: &Caller) -> Result<Grant, Refusal> {
+        if let Some(grant) = self.known.lock().admits(caller, Instant::now()) {
+            return Ok(grant);
         }
-        Ok(())
+        let (grant, asked) = self.confirm(caller).await?;
+        self.known.lock().add(caller.clone(), Arc::clone(&grant), asked);
+        Ok(grant)
     }
 
-    /// Asks the hub, and returns the time of the question.
-    pub async fn check(&self, caller: &Caller) -> Result<Instant, Refusal> {
+    /// Asks the hub, and remembers nothing.
+    pub async fn check(&self, caller: &Caller) -> Result<Grant, Refusal> {
+        Ok(self.confirm(caller).await?.0)
+    }
+
+    /// Returns the hub's yes, and the time of the question.
+    async fn confirm(&self, caller: &Caller) -> Result<(Grant, Instant), Refusal> {
         let away =
             |_| Refusal::unavailable("the gateway cannot confirm this token at the hub; try again later");
         let (verdict, asked) = tokio::time::timeout(PATIENCE, self.ask(caller)).await.map_err(away)?;
         match StatusCode::from_u16(verdict.code).unwrap_or(StatusCode::FORBIDDEN) {
-            StatusCode::OK => Ok(asked),
+            StatusCode::OK => Ok((Arc::new(verdict), asked)),
             status => Err(Refusal::new(status, verdict.message)),
         }
     }
@@ -106,7 +118,7 @@ impl Callers {
         match answer {
             Ok(answer) => {
                 for (caller, verdict) in callers.iter().zip(answer.verdicts) {
-                    known.judge(caller, verdict.code, asked);
+                    known.judge(caller, verdict, asked);
                 }
             }
             // The grace is for a hub that is away. This one is there, and its revocations would go unnoticed.
@@ -117,31 +129,34 @@ impl Callers {
 }
 
 impl Known {
-    fn admits(&mut self, caller: &Caller, now: Instant) -> bool {
-        let Some(times) = self.callers.get_mut(caller) else { return false };
-        times.used = now;
-        now - times.confirmed < self.grace || mutant!(callers_outlast_the_grace)
+    fn admits(&mut self, caller: &Caller, now: Instant) -> Option<Grant> {
+        let entry = self.callers.get_mut(caller)?;
+        entry.used = now;
+        let is_current = now - entry.confirmed < self.grace || mutant!(callers_outlast_the_grace);
+        is_current.then(|| Arc::clone(&entry.grant))
     }
 
-    fn add(&mut self, caller: Caller, asked: Instant) {
+    fn add(&mut self, caller: Caller, grant: Grant, asked: Instant) {
         if self.callers.len() >= KNOWN_MAX {
-            let quietest = self.callers.values().map(|times| times.used).min();
-            self.callers.retain(|_, times| Some(times.used) != quietest);
+            let quietest = self.callers.values().map(|entry| entry.used).min();
+            self.callers.retain(|_, entry| Some(entry.used) != quietest);
         }
-        self.callers.insert(caller, Times { confirmed: asked, used: asked });
+        self.callers.insert(caller, Entry { confirmed: asked, used: asked, grant });
     }
 
-    fn judge(&mut self, caller: &Caller, code: u16, asked: Instant) {
-        match (code, self.callers.get_mut(caller)) {
-            (200, Some(times)) => times.confirmed = asked,
-            (401 | 403, _) if !mutant!(revoked_caller_stays_known) => drop(self.callers.remove(caller)),
+    fn judge(&mut self, caller: &Caller, verdict: CallerVerdict, asked: Instant) {
+        match (verdict.code, self.callers.get_mut(caller)) {
+            (200, Some(entry)) => {
+                *entry = Entry { confirmed: asked, used: entry.used, grant: Arc::new(verdict) }
+            }
+            (401 | 403 | 404, _) if !mutant!(revoked_caller_stays_known) => drop(self.callers.remove(caller)),
             _ => {}
         }
     }
 
     /// Forgets the quiet callers, and returns the others.
     fn recent(&mut self, now: Instant) -> Vec<Caller> {
-        self.callers.retain(|_, times| now - times.used < FORGOTTEN_AFTER);
+        self.callers.retain(|_, entry| now - entry.used < FORGOTTEN_AFTER);
         self.callers.keys().cloned().collect()
     }
 }
@@ -154,18 +169,20 @@ mod tests {
     fn a_caller_is_known_until_the_hub_refuses_or_the_grace_ends() {
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
-        let caller = |service: &str| Caller { token: "t".to_owned(), service: service.to_owned() };
+        let caller =
+            |service: &str| Caller { token: "t".to_owned(), service: service.to_owned(), for_models: false };
+        let verdict = |code| CallerVerdict { code, ..CallerVerdict::default() };
         let dana = caller("a/web");
         let mut known = Known { grace: Duration::from_secs(60), callers: HashMap::new() };
-        known.add(dana.clone(), at(0));
-        assert!(!known.admits(&caller("b/web"), at(1)));
-        known.judge(&dana, 503, at(30));
-        assert!(known.admits(&dana, at(59)));
-        assert!(!known.admits(&dana, at(60)));
-        known.judge(&dana, 200, at(70));
-        assert!(known.admits(&dana, at(71)));
-        known.judge(&dana, 403, at(72));
-        assert!(!known.admits(&dana, at(72)));
+        known.add(dana.clone(), Grant::default(), at(0));
+        assert!(known.admits(&caller("b/web"), at(1)).is_none());
+        known.judge(&dana, verdict(503), at(30));
+        assert!(known.admits(&dana, at(59)).is_some());
+        assert!(known.admits(&dana, at(60)).is_none());
+        known.judge(&dana, verdict(200), at(70));
+        assert!(known.admits(&dana, at(71)).is_some());
+        known.judge(&dana, verdict(403), at(72));
+        assert!(known.admits(&dana, at(72)).is_none());
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use muster_api::gateway::{CallerReview, CallerVerdicts, GatewayReport, RouteTable};
+use muster_api::tokens::TokenBatch;
 use tokio::net::TcpListener;
 
 /// The settings of a gateway.
@@ -19,6 +20,8 @@ pub struct Config {
     pub hub_grace: Duration,
     /// The time for which a request waits for a ready replica.
     pub replica_wait: Duration,
+    /// The same for a Service that scales to zero.
+    pub wake_timeout: Duration,
     /// The time after which a caller's connection without progress is closed.
     pub idle_timeout: Duration,
     /// The time for which a replica may work on a whole request before its answer begins.
@@ -40,10 +43,11 @@ pub struct Listeners {
     pub ops: Option<TcpListener>,
 }
 
-/// The hub's two routes for gateways. The executable supplies the client, and limits the time of each call.
+/// The hub's routes for gateways. The executable supplies the client, and limits the time of each call.
 pub trait Hub: Send + Sync {
     fn report(&self, report: GatewayReport) -> BoxFuture<'_, Result<RouteTable, HubError>>;
     fn review(&self, review: CallerReview) -> BoxFuture<'_, Result<CallerVerdicts, HubError>>;
+    fn count_tokens(&self, batch: TokenBatch) -> BoxFuture<'_, Result<(), HubError>>;
 }
 
 /// A call to the hub that failed.

@@ -1,12 +1,14 @@
 //! The callers' port. A connection ends when it makes no progress, or when its request loses its right.
 
 use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::FutureExt;
-use http::Request;
-use hyper::body::{Body, Incoming};
+use axum::body::Body;
+use futures::{FutureExt, TryFutureExt};
+use http::{Request, Response};
+use hyper::body::{Body as _, Incoming};
 use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -17,7 +19,9 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 
+use crate::openai::OpenAi;
 use crate::proxy::Proxy;
+use crate::refusal::Dialect;
 use crate::sockets::{Arrival, HANDSHAKE_TIMEOUT, Port};
 use crate::visit::Visit;
 
@@ -30,41 +34,76 @@ const GOODBYE: Duration = Duration::from_secs(25);
 /// Serves callers until `stop`, and then lets the open requests end.
 pub async fn serve(proxy: &Arc<Proxy>, listener: TcpListener, stop: &CancellationToken) {
     let port = Port::new(listener);
-    let serving = port.serve(|arrival| converse(Arc::clone(proxy), arrival, stop.child_token()).boxed());
+    let front = Arc::new(Front { proxy: Arc::clone(proxy), openai: OpenAi::new(Arc::clone(proxy)) });
+    let serving = port.serve(|arrival| Arc::clone(&front).converse(arrival, stop.child_token()).boxed());
     stop.run_until_cancelled(serving).await;
     let _too_slow = timeout(GOODBYE, port.close()).await;
 }
 
-async fn converse(proxy: Arc<Proxy>, arrival: Arrival, stop: CancellationToken) -> anyhow::Result<()> {
-    let Arrival { stream, peer, visitor } = arrival;
-    let visit = Visit::new(peer, visitor);
-    let stream = match proxy.config.tls.clone() {
-        Some(tls) => Either::Left(timeout(HANDSHAKE_TIMEOUT, TlsAcceptor::from(tls).accept(stream)).await??),
-        None => Either::Right(stream),
-    };
-    let service = service_fn(|request: Request<Incoming>| {
-        let proxy = Arc::clone(&proxy);
-        let visit = Arc::clone(&visit);
-        async move {
-            visit.note_progress();
-            let has_body = !request.body().is_end_stream();
-            let answer = proxy.answer(request, &visit).await;
-            Ok::<_, Infallible>(answer.unwrap_or_else(|refusal| refusal.into_response(has_body)))
-        }
-    });
-    let mut builder = Builder::new();
-    builder.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(HEAD_MAX_BYTES);
-    let mut connection = std::pin::pin!(builder.serve_connection(TokioIo::new(stream), service));
-    let mut checks = tokio::time::interval(CHECK_INTERVAL);
-    loop {
-        tokio::select! {
-            ended = &mut connection => return Ok(ended?),
-            _ = checks.tick() => {}
-        }
-        anyhow::ensure!(!visit.has_stalled(proxy.config.idle_timeout), "no progress");
-        anyhow::ensure!(visit.admission().is_none_or(|open| proxy.upholds(&open)), "the right has ended");
-        if stop.is_cancelled() {
+struct Front {
+    proxy: Arc<Proxy>,
+    openai: OpenAi,
+}
+
+impl Front {
+    async fn converse(self: Arc<Self>, arrival: Arrival, stop: CancellationToken) -> anyhow::Result<()> {
+        let Arrival { stream, peer, visitor } = arrival;
+        let visit = Visit::new(peer, visitor);
+        let stream = match self.proxy.config.tls.clone() {
+            Some(tls) => {
+                Either::Left(timeout(HANDSHAKE_TIMEOUT, TlsAcceptor::from(tls).accept(stream)).await??)
+            }
+            None => Either::Right(stream),
+        };
+        let service = service_fn(|request| {
+            Arc::clone(&self).answer(request, Arc::clone(&visit)).map(Ok::<_, Infallible>)
+        });
+        let mut builder = Builder::new();
+        builder.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(HEAD_MAX_BYTES);
+        let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service).with_upgrades());
+        let requests = async {
+            if let Some(ended) = stop.run_until_cancelled(&mut connection).await {
+                return ended;
+            }
             connection.as_mut().graceful_shutdown();
+            connection.await
+        };
+        let ended = self.supervise(requests.map_err(anyhow::Error::from), &visit).await;
+        // It refers to the visit, so it must leave it even if it never runs.
+        let websocket = visit.take_continuation();
+        ended?;
+        let Some(websocket) = websocket else { return Ok(()) };
+        self.supervise(websocket, &visit).await
+    }
+
+    async fn answer(self: Arc<Self>, request: Request<Incoming>, visit: Arc<Visit>) -> Response<Body> {
+        visit.note_progress();
+        let has_body = !request.body().is_end_stream();
+        let (answer, dialect) = match self.openai.takes(request.uri().path()) {
+            true => (Box::pin(self.openai.answer(request, &visit)).await, Dialect::OpenAi),
+            false => (self.proxy.answer(request, &visit).await, Dialect::KServe),
+        };
+        answer.unwrap_or_else(|refusal| refusal.into_response(dialect, has_body))
+    }
+
+    /// Runs a connection's work, until that makes no progress or loses its right.
+    async fn supervise(
+        &self,
+        work: impl Future<Output = anyhow::Result<()>>,
+        visit: &Visit,
+    ) -> anyhow::Result<()> {
+        let mut work = pin!(work);
+        let mut checks = tokio::time::interval(CHECK_INTERVAL);
+        loop {
+            tokio::select! {
+                ended = &mut work => return ended,
+                _ = checks.tick() => {}
+            }
+            anyhow::ensure!(!visit.has_stalled(self.proxy.config.idle_timeout), "no progress");
+            anyhow::ensure!(
+                visit.admission().is_none_or(|open| self.proxy.upholds(&open)),
+                "the right has ended"
+            );
         }
     }
 }

@@ -2,12 +2,13 @@
 
 use std::net::IpAddr;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use http::header::{
     AUTHORIZATION, CONNECTION, COOKIE, EXPECT, FORWARDED, HOST, LOCATION, PROXY_AUTHORIZATION,
 };
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
-use muster_api::gateway::tunnel;
+use muster_api::gateway::{ServiceRoute, tunnel};
 use muster_mutant::mutant;
 
 use crate::refusal::Refusal;
@@ -35,21 +36,46 @@ pub fn take_service(head: &mut Parts) -> Result<String, Refusal> {
     Ok(id)
 }
 
+/// Gives a request the form of address that a tunnel needs, with its whole path.
+pub fn address_replica(head: &mut Parts) {
+    let path = head.uri.path_and_query().map_or("/", |path| path.as_str());
+    head.uri = Uri::try_from(format!("http://replica{path}")).expect("the path was valid");
+}
+
 /// Returns the bearer token.
 pub fn token(headers: &HeaderMap) -> Option<&str> {
     let (scheme, token) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
     (scheme.eq_ignore_ascii_case("bearer") && token.len() <= TOKEN_MAX_BYTES).then_some(token.trim())
 }
 
-/// Removes the caller's credentials and the headers of its connection, and says where the request came from.
-pub fn rewrite(headers: &mut HeaderMap, service: &str, peer: IpAddr, scheme: &str) {
+/// Whether a text contains the form of a hub's token: 64 hexadecimal digits, or an OIDC provider's JWT.
+pub fn may_be_of_hub(text: &str) -> bool {
+    let is_token = |word: &str| word.len() == 64 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let is_jwt = |word: &str| word.starts_with("ey") && word.matches('.').count() == 2;
+    text.split([' ', '\t', ':', ',', '"']).any(|word| is_token(word) || is_jwt(word))
+}
+
+/// Whether `Authorization` surely has no credential of the hub, and so is meant for the server.
+fn is_for_server(headers: &HeaderMap) -> bool {
+    headers.get_all(AUTHORIZATION).iter().all(|line| {
+        let line = String::from_utf8_lossy(line.as_bytes());
+        // The hub takes a token as the password of `Basic` too.
+        let decoded = line.split_once(' ').and_then(|(_, text)| BASE64_STANDARD.decode(text.trim()).ok());
+        !may_be_of_hub(&line) && !may_be_of_hub(&String::from_utf8_lossy(&decoded.unwrap_or_default()))
+    })
+}
+
+/// Removes the hub's credentials and the headers of the connection, and says where the request came from.
+pub fn rewrite(headers: &mut HeaderMap, route: &ServiceRoute, peer: IpAddr, scheme: &str) {
+    let service = &route.id;
     let lines = headers.get_all(CONNECTION).iter().filter_map(|line| line.to_str().ok());
     let of_connection =
         Vec::from_iter(lines.flat_map(|line| line.split(',')).map(|name| name.trim().to_owned()));
     for name in of_connection {
         headers.remove(name);
     }
-    if !mutant!(replica_gets_the_token) {
+    let keeps_authorization = route.public && is_for_server(headers);
+    if !keeps_authorization && !mutant!(replica_gets_the_token) {
         headers.remove(AUTHORIZATION);
     }
     // HTTP/2 drops the other headers of a connection by itself.
@@ -107,6 +133,29 @@ pub fn set(headers: &mut HeaderMap, name: &'static str, value: String) {
 mod tests {
     use super::*;
 
+    fn route(public: bool) -> ServiceRoute {
+        ServiceRoute { id: "a/web".to_owned(), public, ..ServiceRoute::default() }
+    }
+
+    #[test]
+    fn a_public_server_gets_its_own_key_but_no_token_of_the_hub() {
+        let token = "0a".repeat(32);
+        let basic = |password: &str| format!("Basic {}", BASE64_STANDARD.encode(format!("user:{password}")));
+        for (line, is_passed) in [
+            ("Bearer sk-own".to_owned(), true),
+            (basic("own"), true),
+            (format!("bearer  {token} "), false),
+            (token.clone(), false),
+            (basic(&token), false),
+            ("Bearer eyJh.eyJi.c2ln".to_owned(), false),
+        ] {
+            let mut headers = HeaderMap::new();
+            set(&mut headers, "authorization", line.clone());
+            rewrite(&mut headers, &route(true), [127, 0, 0, 1].into(), "http");
+            assert_eq!(headers.contains_key(AUTHORIZATION), is_passed, "{line}");
+        }
+    }
+
     #[test]
     fn the_prefix_names_the_service_and_is_removed() {
         for (uri, want) in [
@@ -127,7 +176,7 @@ mod tests {
         let mut headers = HeaderMap::new();
         set(&mut headers, "authorization", "Bearer secret".to_owned());
         set(&mut headers, "cookie", "a=1; muster-console-80=secret;__Host-muster-0a=secret; b=2".to_owned());
-        rewrite(&mut headers, "a/web", [127, 0, 0, 1].into(), "http");
+        rewrite(&mut headers, &route(false), [127, 0, 0, 1].into(), "http");
         assert!(!format!("{headers:?}").contains("secret"), "{headers:?}");
         assert_eq!(headers[COOKIE], "a=1; b=2");
     }
@@ -139,7 +188,7 @@ mod tests {
         for name in ["x-hop", "forwarded", "x-forwarded-for", "x-forwarded-proto"] {
             set(&mut headers, name, "claimed".to_owned());
         }
-        rewrite(&mut headers, "a/web", [192, 0, 2, 1].into(), "https");
+        rewrite(&mut headers, &route(false), [192, 0, 2, 1].into(), "https");
         assert!(!format!("{headers:?}").contains("claimed"), "{headers:?}");
         assert_eq!(headers["x-forwarded-for"], "192.0.2.1");
         assert_eq!(headers["x-forwarded-proto"], "https");

@@ -3,25 +3,42 @@
 use axum::body::Body;
 use http::header::{CONNECTION, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use http::{Response, StatusCode};
+use serde_json::{Value, json};
+
+pub const TOKEN_ADVICE: &str = "send a token of the hub as `Authorization: Bearer TOKEN`";
 
 /// A request that gets no answer from a replica.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Refusal {
     pub status: StatusCode,
     message: String,
+    /// The word by which OpenAI's clients tell errors of one status apart.
+    code: Option<&'static str>,
+}
+
+/// The form of an error's body.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Dialect {
+    /// That of KServe's inference protocols.
+    KServe,
+    OpenAi,
 }
 
 impl Refusal {
     pub fn new(status: StatusCode, message: impl Into<String>) -> Refusal {
-        Refusal { status, message: message.into() }
+        let code = (status == StatusCode::UNAUTHORIZED).then_some("invalid_api_key");
+        Refusal { status, message: message.into(), code }
     }
 
     pub fn unavailable(message: impl Into<String>) -> Refusal {
         Refusal::new(StatusCode::SERVICE_UNAVAILABLE, message)
     }
 
-    /// Returns the answer, with the error body of KServe's inference protocols.
-    pub fn into_response(self, has_request_body: bool) -> Response<Body> {
+    pub fn with_code(self, code: &'static str) -> Refusal {
+        Refusal { code: Some(code), ..self }
+    }
+
+    pub fn into_response(self, dialect: Dialect, has_request_body: bool) -> Response<Body> {
         let response = Response::builder().status(self.status).header(CONTENT_TYPE, "application/json");
         let response = match self.status {
             StatusCode::UNAUTHORIZED => response.header(WWW_AUTHENTICATE, "Bearer"),
@@ -32,7 +49,19 @@ impl Refusal {
         };
         // A request's unread body ends the connection. Without a notice, the caller's next request would fail.
         let response = if has_request_body { response.header(CONNECTION, "close") } else { response };
-        let body = format!("{}\n", serde_json::json!({"error": self.message}));
+        let body = format!("{}\n", json!({"error": self.error(dialect)}));
         response.body(body.into()).expect("the headers are constant")
+    }
+
+    fn error(&self, dialect: Dialect) -> Value {
+        if dialect == Dialect::KServe {
+            return json!(self.message);
+        }
+        let class = match self.status {
+            StatusCode::TOO_MANY_REQUESTS => "rate_limit_error",
+            status if status.is_server_error() => "server_error",
+            _ => "invalid_request_error",
+        };
+        json!({"message": self.message, "type": class, "param": null, "code": self.code})
     }
 }

@@ -13,7 +13,13 @@ use muster_api::gateway::tunnel::STREAM_WINDOW_BYTES;
 use parking_lot::Mutex;
 
 /// One window, and the parts that wait behind it.
-const KEPT_MAX_BYTES: usize = 4 * STREAM_WINDOW_BYTES as usize;
+pub const KEPT_MAX_BYTES: usize = 4 * STREAM_WINDOW_BYTES as usize;
+
+/// A request's body.
+pub enum Payload {
+    Whole(Bytes),
+    Stream(Replay),
+}
 
 /// The source of one body for each try. Dropping it frees the kept bytes, and the last try goes on.
 pub struct Replay(Arc<Mutex<Source>>);
@@ -32,13 +38,23 @@ struct Try {
     start: Bytes,
 }
 
+impl Payload {
+    /// Returns the body for another try, if that is possible.
+    pub fn next_try(&self) -> Option<Body> {
+        match self {
+            Payload::Whole(bytes) => Some(bytes.clone().into()),
+            Payload::Stream(replay) => replay.next_try(),
+        }
+    }
+}
+
 impl Replay {
     pub fn new(body: Body) -> Replay {
         Replay(Arc::new(Mutex::new(Source { rest: body, kept: Some(Vec::new()), tries: 0 })))
     }
 
     /// Returns the whole body and ends the earlier try; `None` if its start is no longer kept.
-    pub fn next_try(&self) -> Option<Body> {
+    fn next_try(&self) -> Option<Body> {
         let mut source = self.0.lock();
         let start = Bytes::copy_from_slice(source.kept.as_ref()?);
         source.tries += 1;

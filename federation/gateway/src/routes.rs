@@ -1,6 +1,7 @@
 //! The hub's last table of Services. It stays in use while the hub is away.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use muster_api::gateway::{GatewayReport, GatewaySpec, ServiceLoad, ServiceRoute};
@@ -9,6 +10,7 @@ use tokio::sync::{Notify, watch};
 
 use crate::config::Hub;
 use crate::metrics::Metrics;
+use crate::refusal::Refusal;
 use crate::service::Service;
 use crate::tunnels::Tunnels;
 
@@ -26,6 +28,7 @@ pub struct Routes {
     wanted: Notify,
     /// Whether the hub has sent a table. Each table marks it as changed.
     has_table: watch::Sender<bool>,
+    knows_models: AtomicBool,
 }
 
 impl Routes {
@@ -35,6 +38,45 @@ impl Routes {
 
     pub fn has_table(&self) -> bool {
         *self.has_table.borrow()
+    }
+
+    pub fn has_namespace(&self, namespace: &str) -> bool {
+        let start = format!("{namespace}/");
+        self.services.read().range(start.clone()..).next().is_some_and(|(id, _)| id.starts_with(&start))
+    }
+
+    /// Returns the ids of the Services that pass a test. O(Services)
+    pub fn ids(&self, is_wanted: impl Fn(&ServiceRoute) -> bool) -> Vec<String> {
+        let services = self.services.read();
+        services.iter().filter(|(_, service)| is_wanted(&service.route())).map(|(id, _)| id.clone()).collect()
+    }
+
+    /// Like [`Routes::get`], but also finds a Service that is newer than the table.
+    pub async fn wait_for(&self, id: &str) -> Option<Service> {
+        if let Some(service) = self.get(id) {
+            return Some(service);
+        }
+        self.refresh().await;
+        self.get(id)
+    }
+
+    pub fn check_table(&self) -> Result<(), Refusal> {
+        let missing = || Refusal::unavailable("the gateway has no routes from the hub yet; see its log");
+        self.has_table().then_some(()).ok_or_else(missing)
+    }
+
+    pub fn knows_models(&self) -> bool {
+        self.knows_models.load(Ordering::Relaxed)
+    }
+
+    /// Fails unless the hub can answer questions about models.
+    pub async fn wait_for_models(&self) -> Result<(), Refusal> {
+        if !self.knows_models() {
+            self.refresh().await;
+        }
+        self.check_table()?;
+        let old = || Refusal::unavailable("/v1 needs an upgraded hub; run `muster upgrade finish`");
+        self.knows_models().then_some(()).ok_or_else(old)
     }
 
     /// Asks for the next table early.
@@ -60,6 +102,7 @@ impl Routes {
             };
             let taken = hub.report(report).await.map(|table| {
                 tunnels.trust(table.authorities);
+                self.knows_models.store(table.knows_models, Ordering::Relaxed);
                 self.replace(table.services, metrics);
             });
             let error = taken.err();
@@ -87,7 +130,7 @@ impl Routes {
         loads
     }
 
-    fn replace(&self, routes: Vec<ServiceRoute>, metrics: &Metrics) {
+    pub fn replace(&self, routes: Vec<ServiceRoute>, metrics: &Metrics) {
         let mut services = self.services.write();
         let mut earlier = std::mem::take(&mut *services);
         for route in routes {

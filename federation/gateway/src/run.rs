@@ -11,16 +11,15 @@ use futures::future::BoxFuture;
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
 use muster_api::gateway::GatewaySpec;
+use muster_api::tokens::TokenBatch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::callers::Callers;
 use crate::config::{Config, Hub, Listeners};
-use crate::front;
-use crate::metrics::Metrics;
 use crate::proxy::Proxy;
-use crate::routes::Routes;
 use crate::tunnels::Tunnels;
+use crate::{front, tally};
 
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
@@ -42,8 +41,8 @@ pub fn run(
         };
         tracing::info!(url = spec.url, tunnel = spec.tunnel, "listening");
         let callers = Callers::new(Arc::clone(&hub), config.hub_grace);
-        let proxy =
-            Arc::new(Proxy { config, routes: Routes::default(), callers, tunnels, metrics: Metrics::new() });
+        let proxy = Arc::new(Proxy::new(config, callers, tunnels));
+        let mut batch = TokenBatch { started_ms: spec.started_ms, ..TokenBatch::default() };
         let ops = listeners.ops.map(|listener| axum::serve(listener, ops(Arc::clone(&proxy))).into_future());
         let _ops = ops.map(tokio::spawn).map(AbortOnDropHandle::new);
         tokio::select! {
@@ -51,9 +50,26 @@ pub fn run(
             () = Arc::clone(&proxy.tunnels).serve(listeners.tunnels) => {}
             () = proxy.routes.follow(&*hub, spec, &proxy.tunnels, &proxy.metrics) => {}
             () = proxy.callers.follow() => {}
+            () = keep_sending_tokens(&proxy, &*hub, &mut batch) => {}
+        }
+        if proxy.routes.knows_models()
+            && let Err(error) = proxy.tally.send(&*hub, &mut batch).await
+        {
+            tracing::warn!(reason = error.message, "the last counts of tokens are lost");
         }
         Ok(())
     })
+}
+
+async fn keep_sending_tokens(proxy: &Proxy, hub: &dyn Hub, batch: &mut TokenBatch) {
+    loop {
+        tokio::time::sleep(tally::INTERVAL).await;
+        if proxy.routes.knows_models()
+            && let Err(error) = proxy.tally.send(hub, batch).await
+        {
+            tracing::warn!(reason = error.message, "the counts of tokens wait for the hub");
+        }
+    }
 }
 
 /// Routes health and metrics. A gateway stays ready while the hub is away.

@@ -9,9 +9,12 @@ use muster_api::gateway::{ReplicaRoute, ServiceLoad, ServiceRoute, tunnel};
 use parking_lot::Mutex;
 
 use crate::balancer::{Balancer, Candidate};
+use crate::prefixes::{Prefix, Prefixes};
 
 /// The most requests in flight, so that one Service cannot fill a tunnel.
 pub const IN_FLIGHT_MAX: u32 = tunnel::STREAMS_MAX / 4;
+/// The most requests that wait for a Service to wake. They hold their connections for minutes.
+pub const WAITING_MAX: u32 = 256;
 /// The time over which the rate is averaged.
 const RATE_WINDOW: Duration = Duration::from_secs(10);
 
@@ -42,19 +45,21 @@ impl Service {
     pub fn set_route(&self, route: ServiceRoute) {
         let mut state = self.0.lock();
         if state.route.weights != route.weights {
-            state.balancer = Balancer::default();
+            state.balancer.forget_credits();
         }
+        state.balancer.retain(|name| route.replicas.iter().any(|replica| replica.name == name));
         state.route = Arc::new(route);
     }
 
-    /// Counts a new request; `None` at the limit.
-    pub fn begin(&self) -> Option<Flight> {
-        let traffic = &mut self.0.lock().load.traffic;
-        if traffic.in_flight >= IN_FLIGHT_MAX {
-            return None;
+    /// Counts a new request. The error is the limit that has been reached.
+    pub fn begin(&self) -> Result<Flight, u32> {
+        let State { route, load, .. } = &mut *self.0.lock();
+        let limit = if route.wakes && route.replicas.is_empty() { WAITING_MAX } else { IN_FLIGHT_MAX };
+        if load.traffic.in_flight >= limit {
+            return Err(limit);
         }
-        traffic.in_flight += 1;
-        Some(Flight { service: self.clone(), replica: None })
+        load.traffic.in_flight += 1;
+        Ok(Flight { service: self.clone(), replica: None })
     }
 
     pub fn count_answer(&self, status: StatusCode) {
@@ -79,16 +84,29 @@ impl Service {
 
 impl Flight {
     /// Moves the request to the best of the usable replicas.
-    pub fn assign(&mut self, is_usable: impl Fn(&ReplicaRoute) -> bool) -> Option<ReplicaRoute> {
+    pub fn assign(
+        &mut self,
+        prefix: &Prefix,
+        seen: &Mutex<Prefixes>,
+        is_usable: impl Fn(&ReplicaRoute) -> bool,
+    ) -> Option<ReplicaRoute> {
         let State { route, balancer, load, .. } = &mut *self.service.0.lock();
         release(&mut load.replicas, self.replica.take());
         let usable: Vec<&ReplicaRoute> = route.replicas.iter().filter(|replica| is_usable(replica)).collect();
         let in_flight = |name: &str| load.replicas.get(name).copied().unwrap_or(0);
         let candidates: Vec<Candidate<'_>> = usable
             .iter()
-            .map(|replica| Candidate { deployment: &replica.deployment, in_flight: in_flight(&replica.name) })
+            .map(|replica| Candidate {
+                name: &replica.name,
+                deployment: &replica.deployment,
+                in_flight: in_flight(&replica.name),
+            })
             .collect();
-        let chosen = usable[balancer.choose(&candidates, &route.weights)?];
+        let position = match prefix.is_empty() {
+            true => balancer.choose(&candidates, &route.weights),
+            false => balancer.choose_for_prompt(&candidates, &route.weights, prefix, &mut seen.lock()),
+        };
+        let chosen = usable[position?];
         *load.replicas.entry(chosen.name.clone()).or_default() += 1;
         self.replica = Some(chosen.name.clone());
         Some(chosen.clone())
@@ -118,17 +136,26 @@ mod tests {
     #[test]
     fn requests_count_until_they_end_and_have_a_limit() {
         let service = Service::default();
+        let seen = Mutex::default();
         let replicas =
             ["a", "b"].map(|name| ReplicaRoute { name: name.to_owned(), ..ReplicaRoute::default() });
         service.set_route(ServiceRoute { replicas: replicas.into(), ..ServiceRoute::default() });
-        let mut flights: Vec<Flight> = (0..=IN_FLIGHT_MAX).filter_map(|_| service.begin()).collect();
+        let mut flights: Vec<Flight> = (0..=IN_FLIGHT_MAX).filter_map(|_| service.begin().ok()).collect();
         for flight in &mut flights {
-            flight.assign(|_| true).unwrap();
+            flight.assign(&Prefix::default(), &seen, |_| true).unwrap();
         }
         let counts = || service.load(Instant::now()).unwrap().replicas.into_values().collect::<Vec<_>>();
         assert_eq!(counts(), [IN_FLIGHT_MAX / 2; 2]);
         flights.truncate(1);
-        flights[0].assign(|_| true).unwrap();
+        flights[0].assign(&Prefix::default(), &seen, |_| true).unwrap();
         assert_eq!(counts(), [1]);
+    }
+
+    #[test]
+    fn fewer_requests_may_wait_for_a_sleeping_service() {
+        let service = Service::default();
+        service.set_route(ServiceRoute { wakes: true, ..ServiceRoute::default() });
+        let _waiting: Vec<Flight> = (0..WAITING_MAX).map(|_| service.begin().unwrap()).collect();
+        assert_eq!(service.begin().err(), Some(WAITING_MAX));
     }
 }

@@ -9,12 +9,14 @@ use std::time::{Duration, Instant};
 
 use axum::body::Body;
 use bytes::Bytes;
-use http_body::{Body as _, Frame, SizeHint};
-use hyper::body::Incoming;
+use futures::future::BoxFuture;
+use http_body::{Frame, SizeHint};
 use muster_api::gateway::Caller;
+use muster_api::tokens::TokenUse;
 use muster_strangers::Visitor;
 use parking_lot::Mutex;
 
+use crate::callers::Grant;
 use crate::service::Service;
 
 /// A connection. HTTP/1.1 has one request at a time.
@@ -26,6 +28,8 @@ pub struct Visit {
     /// Whether the last body that was watched has ended.
     has_whole_body: AtomicBool,
     awaits_answer: AtomicBool,
+    /// The work of a connection that has become a WebSocket.
+    continuation: Mutex<Option<BoxFuture<'static, anyhow::Result<()>>>>,
 }
 
 /// The basis on which a request was admitted.
@@ -33,13 +37,25 @@ pub struct Admission {
     pub service: Service,
     /// `None` if the Service was public.
     pub caller: Option<Caller>,
+    /// The name under which its tokens count.
+    pub user: String,
 }
 
 /// A body whose parts count as progress.
-struct Watched<T> {
-    body: Incoming,
+struct Watched<B, T> {
+    body: B,
     visit: Arc<Visit>,
     _held: T,
+}
+
+impl Admission {
+    pub fn of(service: Service, caller: Caller, grant: &Grant) -> Admission {
+        Admission { service, caller: Some(caller), user: grant.user.clone() }
+    }
+
+    pub fn public(service: Service) -> Admission {
+        Admission { service, caller: None, user: TokenUse::ANONYMOUS.to_owned() }
+    }
 }
 
 impl Visit {
@@ -51,6 +67,7 @@ impl Visit {
             open: Mutex::default(),
             has_whole_body: AtomicBool::new(false),
             awaits_answer: AtomicBool::new(false),
+            continuation: Mutex::default(),
         })
     }
 
@@ -101,21 +118,33 @@ impl Visit {
         self.open.lock().upgrade()
     }
 
+    /// Sets the work that follows the present answer.
+    pub fn continue_with(&self, work: BoxFuture<'static, anyhow::Result<()>>) {
+        *self.continuation.lock() = Some(work);
+    }
+
+    pub fn take_continuation(&self) -> Option<BoxFuture<'static, anyhow::Result<()>>> {
+        self.continuation.lock().take()
+    }
+
     /// Returns a body whose parts count as progress, and which keeps `held` until it ends.
-    pub fn watch(self: &Arc<Self>, body: Incoming, held: impl Send + Unpin + 'static) -> Body {
+    pub fn watch<B>(self: &Arc<Self>, body: B, held: impl Send + Unpin + 'static) -> Body
+    where
+        B: http_body::Body<Data = Bytes, Error: Into<axum::BoxError>> + Send + Unpin + 'static,
+    {
         self.has_whole_body.store(body.is_end_stream(), Ordering::Relaxed);
         Body::new(Watched { body, visit: Arc::clone(self), _held: held })
     }
 }
 
-impl<T: Unpin> http_body::Body for Watched<T> {
+impl<B: http_body::Body<Data = Bytes> + Unpin, T: Unpin> http_body::Body for Watched<B, T> {
     type Data = Bytes;
-    type Error = hyper::Error;
+    type Error = B::Error;
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
+    ) -> Poll<Option<Result<Frame<Bytes>, B::Error>>> {
         let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
         self.visit.note_progress();
         let has_ended = frame.is_none() || self.body.is_end_stream();

@@ -88,6 +88,14 @@ pub mod kinds {
     pub const MODEL: &str = "models.muster.sh";
     /// `serving.kserve.io InferenceService`: a served model, which becomes Deployments and a Service.
     pub const INFERENCE_SERVICE: &str = "inferenceservices.serving.kserve.io";
+    /// `serving.kserve.io ServingRuntime`: a template for the InferenceServices of one namespace.
+    pub const SERVING_RUNTIME: &str = "servingruntimes.serving.kserve.io";
+    /// `serving.kserve.io ClusterServingRuntime`: such a template for all namespaces.
+    pub const CLUSTER_SERVING_RUNTIME: &str = "clusterservingruntimes.serving.kserve.io";
+    /// The tokens of one Service on one day; never served as an object.
+    pub const TOKEN_DAY: &str = "tokendays.muster.sh";
+    /// The kinds that came with language models.
+    pub const LANGUAGE_MODELS: [&str; 3] = [SERVING_RUNTIME, CLUSTER_SERVING_RUNTIME, TOKEN_DAY];
     /// `muster.sh PriceBook`: GPU and egress prices.
     pub const PRICE_BOOK: &str = "pricebooks.muster.sh";
     /// `muster.sh Run`: one attempt of a job.

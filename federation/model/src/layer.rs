@@ -58,6 +58,9 @@ pub struct PodFailed<'a> {
 }
 
 impl Layer {
+    /// The kubelet's word for a probe that fails.
+    pub const PROBE_FAILS: &str = "Unhealthy";
+
     /// Returns the layer's one-word name.
     pub fn word(self) -> &'static str {
         match self {
@@ -131,7 +134,7 @@ impl Layer {
             "CreateContainerConfigError" | "NameTaken" | "NotFound" => Layer::Configuration,
             "WaitsForData" => Layer::Data,
             "CreateContainerError" | "RunContainerError" => Layer::Start,
-            "CrashLoopBackOff" => Layer::Program,
+            "CrashLoopBackOff" | Layer::PROBE_FAILS => Layer::Program,
             _ => return None,
         })
     }

@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// The highest level that this version supports. An entry that needs more stops the replica.
-pub const FEATURE_LEVEL: u32 = 51;
+pub const FEATURE_LEVEL: u32 = 52;
 
 /// Members whose clocks drift get a condition.
 pub const DRIFT_ALARMS: u32 = 1;
@@ -154,6 +154,8 @@ pub const REPLICA_SUCCESSORS: u32 = 49;
 pub const DEPENDENCIES: u32 = 50;
 /// PipelineRuns start Jobs and register models.
 pub const PIPELINES: u32 = 51;
+/// InferenceServices use runtimes and scale to zero, tokens are counted, and disruption budgets have a status.
+pub const LANGUAGE_MODELS: u32 = 52;
 
 /// Returns the feature level needed to apply a command. Above 0, the proposer must have seen that level committed.
 pub fn level_of(command: &Command) -> u32 {
@@ -176,6 +178,7 @@ pub fn level_of(command: &Command) -> u32 {
         Command::Put(put) if put.key.is(kinds::REPLICAS) => REPLICA_CHANGES,
         Command::Put(put) if put.key.is(kinds::GATEWAY) => GATEWAYS,
         Command::Put(put) if kinds::PIPELINES.iter().any(|kind| put.key.is(kind)) => PIPELINES,
+        Command::Put(put) if kinds::LANGUAGE_MODELS.iter().any(|kind| put.key.is(kind)) => LANGUAGE_MODELS,
         Command::Put(put) => level_of_spec(&put.spec),
         Command::ReportAttempts { reports, .. } => reports.iter().map(level_of_report).max().unwrap_or(0),
         Command::Idle(command) => level_of_idle(&command.step),
@@ -235,6 +238,7 @@ pub fn level_of(command: &Command) -> u32 {
 /// Returns the feature level that an agent must know to run a job correctly.
 pub fn agent_level_of(spec: &JobSpec) -> u32 {
     highest([
+        (spec.rules.serving.as_ref().is_some_and(|serving| *serving.links_ports), LANGUAGE_MODELS),
         (spec.rules.checkpoint_layout.is_some() || spec.rules.checkpoint_has_kind, CHECKPOINT_FOLDERS),
         (spec.rules.hang_timeout.is_some(), HANGS),
         (spec.rules.chain.as_ref().is_some_and(|chain| chain.has_inputs()), DEPENDENCIES),
@@ -405,6 +409,7 @@ fn level_of_spec(spec: &Spec) -> u32 {
 
 fn level_of_job(spec: &JobSpec) -> u32 {
     highest([
+        (spec.rules.serving.as_ref().is_some_and(|serving| *serving.links_ports), LANGUAGE_MODELS),
         (!spec.constraints.is_empty(), CONSTRAINTS),
         (spec.rules.chain.is_some(), DEPENDENCIES),
         (spec.rules.sizes.is_some(), GANG_SIZES),

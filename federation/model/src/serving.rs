@@ -13,6 +13,8 @@ pub struct Serving {
     pub spot: Option<SpotUse>,
     /// The template's rules that keep it away from the other replicas.
     pub apart: crate::Added<Vec<ApartRule>>,
+    /// Whether a container finds another's port by a variable. An older agent would leave the declared number in it.
+    pub links_ports: crate::Added<bool>,
 }
 
 /// A required anti-affinity or spread constraint among the replicas of one Deployment.
@@ -29,6 +31,8 @@ pub struct ApartRule {
 impl Serving {
     /// The label of a replica that names its Deployment.
     pub const DEPLOYMENT_LABEL: &str = "muster.sh/deployment";
+    /// The beginning of a variable such as `MUSTER_PORT_8080`, which holds the port that stands for that declared one.
+    pub const PORT_VARIABLE: &str = "MUSTER_PORT_";
 
     /// Whether the replica is kept apart from the other spot replicas of its Deployment.
     pub fn is_spread(&self) -> bool {

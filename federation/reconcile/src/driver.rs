@@ -14,12 +14,13 @@ use crate::reconciler::{ChildChange, Plan, Reconciler};
 use crate::writes::{Uids, Write};
 use crate::{cron_jobs, deployments, groups, inference};
 
-const RECONCILERS: [Reconciler; 7] = [
+const RECONCILERS: [Reconciler; 8] = [
     cron_jobs::RECONCILER,
     cron_jobs::PIPELINE_RECONCILER,
     pipelines::RECONCILER,
     groups::RECONCILER,
     deployments::RECONCILER,
+    deployments::BUDGET_RECONCILER,
     inference::RECONCILER,
     crate::health_checks::RECONCILER,
 ];

@@ -70,7 +70,7 @@ impl Hub {
         self.pending.extend(self.driver.step(input, self.now));
     }
 
-    fn pass(&mut self, time: DurationMs) {
+    pub fn pass(&mut self, time: DurationMs) {
         self.now = self.now.plus(time);
         self.step(Input::Tick);
     }

@@ -30,6 +30,7 @@ pub mod queues;
 pub mod services;
 pub mod silence;
 pub mod store;
+pub mod tokens;
 pub mod top;
 mod viewer;
 pub mod why;

@@ -261,7 +261,11 @@ impl Pod {
     /// as `ErrImagePull` and `ImagePullBackOff`; the first is kept.
     pub(crate) fn wait(&mut self, waiting: Option<Waiting>) -> bool {
         let layer = |waiting: &Waiting| Layer::of_wait(&waiting.reason);
-        let is_news = self.waiting.as_ref().map(layer) != waiting.as_ref().map(layer);
+        // A server that loads first refuses connections, and only later says what is wrong.
+        let probe =
+            |waiting: &Waiting| (&*waiting.reason == Layer::PROBE_FAILS).then(|| waiting.message.clone());
+        let is_news = self.waiting.as_ref().map(layer) != waiting.as_ref().map(layer)
+            || self.waiting.as_ref().map(probe) != waiting.as_ref().map(probe);
         if is_news {
             self.waiting = waiting;
         }

@@ -6,6 +6,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::Agent;
 use crate::backend::PodId;
+use crate::backend::port_variable::WORKER_INDEX;
 use crate::events::Inbox;
 
 impl Agent {
@@ -35,9 +36,16 @@ impl Agent {
 
     /// Tells the tunnels which replicas run, and which of them are ready.
     pub(super) fn offer_replicas(&mut self) {
-        let live = self.machine.live_pods().filter(|view| view.attempt.job.is(kinds::POD));
+        let live = self.machine.live_pods().filter(|view| view.attempt.job.is(kinds::POD) || is_leader(view));
         let replica = |view: PodView<'_>| Some((view.id.epoch, self.pods.id(view.id)?, view.pod.is_ready));
         self.pods.replicas.set(live.filter_map(replica));
         self.tunnels.tick();
     }
+}
+
+/// Whether a pod is the leader of a LeaderWorkerSet's group.
+fn is_leader(view: &PodView<'_>) -> bool {
+    let first_set = view.attempt.spec.rules.child_jobs.as_ref().and_then(|all| all.sets.first());
+    view.pod.index == Some(0)
+        && first_set.is_some_and(|set| set.labels.iter().any(|label| &*label.name == WORKER_INDEX))
 }

@@ -44,6 +44,9 @@ impl Agent {
         let restarts = detail.restarts;
         let before = self.details.remove(&pod).unwrap_or_default();
         let fault_changed = before.fault() != detail.fault();
+        if let Some(result) = detail.failed_probe().filter(|_| fault_changed) {
+            self.warn_of_probe(pod, result);
+        }
         self.details.insert(pod, PodDetail { held_back: before.held_back, ..detail });
         // Goes out with the next step, at the latest with the next tick: the pod's own change mostly follows at once.
         self.show(pod);
@@ -51,6 +54,18 @@ impl Agent {
             self.step(Input::PodRestarted { pod, restarts })?;
         }
         if fault_changed { self.tell_waiting(pod) } else { Ok(()) }
+    }
+
+    fn warn_of_probe(&mut self, pod: PodId, result: &str) {
+        let Some(attempt) = self.machine.pod(pod).map(|view| view.attempt.clone()) else { return };
+        self.send_note(Note {
+            job: attempt.job.clone(),
+            uid: attempt.uid,
+            epoch: attempt.epoch,
+            reason: Layer::PROBE_FAILS,
+            message: result.chars().take(WAITING_MAX).collect(),
+            severity: EventSeverity::Warning,
+        });
     }
 
     /// Copies the reason why a pod waits to its job.

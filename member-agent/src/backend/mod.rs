@@ -143,6 +143,11 @@ pub trait Backend: Send + Sync {
         Box::pin(async { Err(BackendError::NoExec("the pods of this member have no ports".to_owned())) })
     }
 
+    /// Like [`Backend::forward`] for a gateway, whose callers have no right to anything but the pod's own server.
+    fn forward_to_server(&self, pod: PodId, port: u16) -> BoxFuture<'_, Result<Exec, BackendError>> {
+        self.forward(pod, port)
+    }
+
     /// Returns the address of a running pod, if the agent is in the pods' network.
     fn direct_address(&self, _pod: &PodId) -> Option<std::net::IpAddr> {
         None

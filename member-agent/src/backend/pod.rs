@@ -114,6 +114,12 @@ impl PodSpec {
         self.identity.name == self.identity.job
     }
 
+    /// Whether it gets `PORT` and its probes on every backend.
+    pub(crate) fn serves(&self) -> bool {
+        self.is_replica()
+            || self.template["metadata"]["annotations"][super::port_variable::SERVES].is_string()
+    }
+
     /// Whether it is a replica of a Deployment.
     pub(crate) fn is_replica(&self) -> bool {
         self.is_bare()
@@ -172,6 +178,8 @@ pub struct ObservedPod {
     pub state: PodState,
     /// Readiness according to probes and gates, or `None` if they are not evaluated.
     pub ready: Option<bool>,
+    /// The result of a probe that keeps the pod from being ready.
+    pub failed_probe: Option<String>,
     /// Container statuses in template order, init containers first. Empty if unknown.
     pub containers: Vec<ContainerStatus>,
     /// Restarts in place that stand for failures of the job: those under `restartPolicy: OnFailure`.
@@ -188,7 +196,18 @@ impl ObservedPod {
     /// Creates an observation with only identity and state.
     pub fn new(id: PodId, identity: PodIdentity, state: PodState) -> ObservedPod {
         let (ready, containers, restarts, node, created_ms) = (None, Vec::new(), 0, None, None);
-        ObservedPod { id, identity, state, ready, containers, restarts, node, address: None, created_ms }
+        ObservedPod {
+            id,
+            identity,
+            state,
+            ready,
+            containers,
+            restarts,
+            node,
+            address: None,
+            failed_probe: None,
+            created_ms,
+        }
     }
 
     pub fn is_ready(&self) -> bool {

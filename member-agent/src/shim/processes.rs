@@ -122,7 +122,7 @@ impl Remains {
 
 /// All descendants of `ancestor`, by `/proc`. Complete when the ancestor is a subreaper: a detached process hangs
 /// under it. A process that forks meanwhile is found by the next call, so callers repeat until none is left.
-fn descendants(ancestor: i32) -> Vec<i32> {
+pub(crate) fn descendants(ancestor: i32) -> Vec<i32> {
     let edges: Vec<(i32, i32)> = all_processes().into_iter().map(|(pid, stat)| (pid, stat.parent)).collect();
     let mut found = vec![ancestor];
     let mut next = 0;

@@ -22,7 +22,7 @@ pub struct DeclaredPort {
     pub container_port: u16,
 }
 
-/// A `Probe` of the Kubernetes API, with the hub's defaults.
+/// A `Probe` of the Kubernetes API. The templates of custom kinds, such as a LeaderWorkerSet, lack its defaults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Probe {
@@ -30,11 +30,19 @@ pub struct Probe {
     pub check: Check,
     #[serde(default)]
     pub initial_delay_seconds: u32,
+    #[serde(default = "number::<10>")]
     pub period_seconds: u32,
+    #[serde(default = "number::<1>")]
     pub timeout_seconds: u32,
+    #[serde(default = "number::<1>")]
     pub success_threshold: u32,
+    #[serde(default = "number::<3>")]
     pub failure_threshold: u32,
     pub termination_grace_period_seconds: Option<u64>,
+}
+
+fn number<const N: u32>() -> u32 {
+    N
 }
 
 /// The test that a probe repeats. Its host is always the pod's own machine.

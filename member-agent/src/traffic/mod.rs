@@ -9,6 +9,7 @@
 mod connections;
 mod replicas;
 mod tunnels;
+mod websocket;
 
 pub(crate) use replicas::Replicas;
 pub(crate) use tunnels::{Gateways, Tunnels};

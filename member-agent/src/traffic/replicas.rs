@@ -19,7 +19,7 @@ const DRAIN_MAX: Duration = Duration::from_secs(110);
 /// The time for the last bytes and refusals to reach the gateways.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// The live pods of stored Pods. Clones share them.
+/// The live pods of stored Pods, and the leaders of groups. Clones share them.
 #[derive(Clone, Default)]
 pub(crate) struct Replicas {
     by_attempt: Arc<Mutex<BTreeMap<Epoch, Replica>>>,

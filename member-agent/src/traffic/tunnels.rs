@@ -21,6 +21,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::connections::{Connections, Miss};
 use super::replicas::Replicas;
+use super::websocket;
 use crate::backend::Backend;
 use crate::backoff::Backoff;
 use crate::tls;
@@ -132,9 +133,18 @@ impl Server {
         let (epoch, port) =
             take_target(&mut request).ok_or_else(|| refused("the request names no replica"))?;
         let (pod, token) = self.replicas.admit(epoch).map_err(refused)?;
-        let response = self.connections.send((pod, port), request).await?;
+        let address = (pod, port);
+        let mut request = request.map(Body::new);
+        let response = if request.headers_mut().remove(tunnel::WEBSOCKET).is_some() {
+            let pod = Box::pin(self.connections.connect(&address))
+                .await
+                .map_err(|error| refused(&error.to_string()))?;
+            Box::pin(websocket::open(pod, request)).await.map_err(Miss::Unknown)?
+        } else {
+            self.connections.send(address, request).await?.map(Body::new)
+        };
         // The body owns the token, so the request is in flight until its answer has been sent.
-        let holding_token = move |error: hyper::Error| {
+        let holding_token = move |error: axum::Error| {
             let _token = &token;
             error
         };

@@ -21,7 +21,7 @@ durable_structs! {
     ExitCodes => ExitCodes { container: container, negated: negated, values: values }
     WrittenStatus => WrittenStatus { text: text, is_finished: is_finished, failure: failure }
     ConditionPattern => ConditionPattern { kind: kind, status: status }
-    Serving => Serving { deployment: deployment, spot: spot, apart: apart added }
+    Serving => Serving { deployment: deployment, spot: spot, apart: apart added, links_ports: links_ports added }
     ApartRule => ApartRule { topology_key: topology_key, max_skew: max_skew, group: group }
     GangSizes => GangSizes { min: min, max: max }
     SuccessRule => SuccessRule { indexes: indexes, count: count }

@@ -227,9 +227,9 @@ fn a_drain_without_spare_quota_moves_one_replica_at_a_time_within_the_budget() {
     fleet.drain("a", true, None);
     expect![[r#"
         0s: 2 v1 a, (2 v1 waiting)
-        10s: 1 v1 a, (1 v1 b), (1 v1 waiting)
-        40s: 1 v1 b, (1 v1 b)
-        70s: 2 v1 b"#]]
+        15s: 1 v1 a, (1 v1 b), (1 v1 waiting)
+        45s: 1 v1 b, (1 v1 b)
+        75s: 2 v1 b"#]]
     .assert_eq(&fleet.watch(200));
     fleet.drain("a", false, None);
     fleet.apply(budget("minAvailable", 2));

@@ -170,6 +170,7 @@ pub const ARROWS: [Arrow; 35] = [
             "muster-proto",
             "muster-controller",
             "muster-files",
+            "muster-gateway",
             "muster-tracking",
             "muster-sim",
         ],

@@ -1,4 +1,4 @@
-//! The scenario of gateways: a report, a review of callers, and the list of Services.
+//! The scenario of gateways: a report, a review of callers, the list of Services, tokens and keys.
 
 use muster_e2e::local::web;
 use serde_json::{Value, json};
@@ -21,5 +21,14 @@ async fn answers_about_services_keep_their_fields() {
     recorder
         .post("gateways/local/callers", &json!({"callers": [{"token": "a", "service": "default/web"}]}))
         .await;
+    let uses =
+        [json!({"service": "default/web", "caller": "ada", "counts": {"requests": 1, "promptTokens": 9}})];
+    let now = jiff::Timestamp::now().as_millisecond();
+    recorder
+        .post("gateways/local/tokens", &json!({"startedMs": 1, "sequence": 1, "closedMs": now, "uses": uses}))
+        .await;
+    assert_eq!(recorder.get("tokens").await["rows"][0]["promptTokens"], 9);
+    recorder.post("modelkeys", &json!({"ttlSeconds": 60})).await;
+    recorder.verb("auth key").await;
     recorder.finish("gateway");
 }

@@ -127,6 +127,7 @@ async fn use_model(recorder: &mut Recorder) {
     ] {
         recorder.verb(&format!("model {line}")).await;
     }
+    recorder.verb("serve model://iris@1 --format sklearn --gpus 0 --plan").await;
     for part in ["/versions/1", ""] {
         recorder.send(&Method::DELETE, &format!("/muster/v1/{MODEL}{part}"), None).await;
     }

@@ -104,3 +104,24 @@ async fn a_gateway_serves_tls_and_outlasts_a_new_authority() {
     world.start_pod("two", "onprem-paris").await;
     world.admin.wait_for("200 one").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pod_that_declares_a_foreign_port_gets_no_requests_for_it() {
+    let Some(world) = World::new(1).await else { return };
+    let mut door = super::world::pod("door");
+    let container = &mut door["spec"]["containers"][0];
+    container["command"] = serde_json::json!(["sleep", "600"]);
+    let foreign =
+        tokio::net::TcpListener::bind(format!("127.0.0.1:{}", container["ports"][0]["containerPort"]))
+            .await
+            .unwrap();
+    world.apply(&door).await;
+    world.wait_for_row("a ready Pod", |row| row["ready"] == 1).await;
+    let refusal = muster_e2e::local::until("the agent's refusal", || async {
+        Some(world.admin.ask("/", None).await).filter(|answer| answer.contains("own processes do not listen"))
+    });
+    tokio::select! {
+        _ = foreign.accept() => panic!("the gateway has reached another program's port"),
+        answer = refusal => assert!(answer.starts_with("503"), "{answer}"),
+    }
+}

@@ -108,3 +108,32 @@ async fn a_deployment_follows_its_requests_in_flight() {
     world.wait_for_row("the minimum", |row| members(row).len() == 1).await;
     load.passes("scaling down", 10).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn scaling_down_stops_the_idle_replica() {
+    let Some(world) = World::new(1).await else { return };
+    let replicas = |row: &Value| row["replicas"].as_array().unwrap().clone();
+    world.apply(&deployment("web")).await;
+    world.admin.wait_for("200").await;
+    let older = replicas(&world.wait_for_row("one replica", |row| row["ready"] == 1).await).remove(0);
+    let on_older = OpenEcho::open(&world.admin).await;
+    let range = |count| {
+        format!(
+            "kubectl annotate --overwrite deployment web muster.sh/min-replicas={count} muster.sh/max-replicas={count}"
+        )
+    };
+    world.run(&range(2)).await;
+    let is_busy_and_younger = |replica: &Value| replica["inFlight"] != 0 && replica["name"] != older["name"];
+    let mut on_younger = until("a request at the younger replica", || async {
+        let open = OpenEcho::open(&world.admin).await;
+        let row = world.wait_for_row("both requests", |row| row["traffic"]["inFlight"] == 2).await;
+        replicas(&row).iter().any(is_busy_and_younger).then_some(open)
+    })
+    .await;
+    drop(on_older);
+    world.wait_for_row("one request", |row| row["traffic"]["inFlight"] == 1).await;
+    world.run(&range(1)).await;
+    let row = world.wait_for_row("one replica", |row| members(row).len() == 1).await;
+    assert_ne!(row["replicas"][0]["name"], older["name"]);
+    assert!(on_younger.is_alive().await);
+}

@@ -9,6 +9,7 @@
 //! Valves before the bucket and the API server stop each transfer midway, until its process is killed.
 
 mod large;
+mod serving;
 mod training;
 mod unstored;
 mod workbench;

@@ -6,4 +6,5 @@ mod login;
 
 pub use http::{Api, Reply, collect};
 pub use kubeconfig::{Kubeconfig, Target};
+pub use login::cause;
 pub use reqwest::Body;

@@ -78,7 +78,8 @@ pub async fn run(args: ApplyArgs) -> anyhow::Result<Exit> {
     for group in batch::groups(&objects, |(object, _)| identity(object, &api.namespace)) {
         let mut targets = Vec::new();
         for (object, folder) in group {
-            match Target::new(&api, &kinds, object, folder, &args).await {
+            match Target::new(&api, &kinds, object, folder, args.hub.namespace.as_deref(), args.dry_run).await
+            {
                 Err(failure) if failure.is_unreachable() => return Err(about(failure, object).into()),
                 target => targets.push(target),
             }
@@ -97,6 +98,17 @@ pub async fn run(args: ApplyArgs) -> anyhow::Result<Exit> {
     let exit = progress.finish();
     print_objects(done, args.output)?;
     exit
+}
+
+/// Applies one object that a command has built, and returns it as stored.
+pub async fn one(api: &Api, object: &Value) -> Result<Value, Failure> {
+    let kinds = Kinds::ask(api).await?;
+    let target = Target::new(api, &kinds, object, Path::new(""), None, DryRun::None).await?;
+    let applied = apply(api, &[&target]).await?.remove(0);
+    warnings::print(&applied.reply);
+    let stored = applied.reply.json()?;
+    screen::warn(&format!("{} {}", applied.name, applied.verb));
+    Ok(stored)
 }
 
 fn identity<'a>(object: &'a Value, default_namespace: &'a str) -> batch::Identity<'a> {
@@ -166,7 +178,8 @@ impl Target {
         kinds: &Kinds,
         object: &Value,
         folder: &Path,
-        args: &ApplyArgs,
+        namespace_flag: Option<&str>,
+        dry_run: DryRun,
     ) -> Result<Target, Failure> {
         let kind = kinds.of(object)?;
         let metadata = &object["metadata"];
@@ -176,7 +189,7 @@ impl Target {
             )
         })?;
         let namespace = metadata["namespace"].as_str().unwrap_or(&api.namespace);
-        if args.hub.namespace.as_deref().is_some_and(|flag| kind.namespaced && flag != namespace) {
+        if namespace_flag.is_some_and(|flag| kind.namespaced && flag != namespace) {
             let flag = &api.namespace;
             return Err(Failure::usage(format!(
                 "metadata.namespace: {namespace:?} differs from -n {flag:?}; leave one out"
@@ -186,7 +199,7 @@ impl Target {
         Api::check_path(&path)?;
         let mut object = merge::placed(object, kind.namespaced.then_some(namespace));
         workdir::check_hub(api, &object).await?;
-        match args.dry_run {
+        match dry_run {
             DryRun::None => workdir::send(api, &mut object, folder, &workdir::Names::default()).await?,
             DryRun::Server => workdir::hash(&mut object, folder).await?,
         }
@@ -195,7 +208,7 @@ impl Target {
             object,
             path,
             collection: kind.collection(Some(namespace)),
-            dry_run: args.dry_run == DryRun::Server,
+            dry_run: dry_run == DryRun::Server,
         })
     }
 

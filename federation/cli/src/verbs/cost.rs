@@ -3,15 +3,18 @@
 
 mod period;
 pub mod sheet;
+mod tokens;
 
 use clap::{Args, ValueEnum};
 use muster_api::cost::{CostQuery, CostReport, CostRow};
-use muster_api::routes;
+use muster_api::tokens::{TokenQuery, TokenReport};
+use muster_api::{Verbatim, routes};
 use muster_model::CostKind;
 
 use self::period::PeriodArgs;
 pub use self::period::{time_of, time_since};
 pub use self::sheet::as_text;
+use super::files;
 use super::grid::grid;
 use super::hub::HubArgs;
 use super::money::dollars;
@@ -31,9 +34,12 @@ const LINES: [(CostKind, &str); CostKind::ALL.len()] = [
 /// Arguments of `muster cost`.
 #[derive(Args)]
 pub struct CostArgs {
-    /// Group by namespace, cluster, job, run, user, queue, day, label or label=KEY
+    /// Group by namespace, cluster, job, run, user, queue, day, label or label=KEY; tokens by namespace, model or caller
     #[arg(long, value_name = "WHAT", default_value = "namespace")]
     by: String,
+    /// Show only the tokens of language models, and their cost per million
+    #[arg(long)]
+    tokens: bool,
     #[command(flatten)]
     period: PeriodArgs,
     /// Output format; tables show cents, the others exact amounts
@@ -68,8 +74,19 @@ pub async fn run(args: CostArgs) -> anyhow::Result<Exit> {
         time_zone: Some(args.period.time_zone.clone()),
         ..CostQuery::default()
     };
+    let api = args.hub.api()?;
+    let of_tokens = TokenQuery {
+        by: query.by.clone(),
+        since: query.since.clone(),
+        until: query.until.clone(),
+        namespace: query.namespace.clone(),
+    };
+    if args.tokens || ["model", "caller"].contains(&args.by.as_str()) {
+        files::require_route(&api, routes::TOKENS.path, "tokens").await?;
+        return print_tokens(&api.call(&routes::TOKENS).query(of_tokens).ask().await?, args.output);
+    }
     let is_narrowed = query.until.is_some() || query.namespace.is_some();
-    let answer = args.hub.api()?.call(&routes::COST).query(query).ask().await?;
+    let answer = api.call(&routes::COST).query(query).ask().await?;
     if is_narrowed && answer.time_zone.is_empty() {
         let problem = "this hub ignores --until and --namespace: upgrade it, or leave them out";
         return Err(Failure::negative(problem).into());
@@ -83,6 +100,24 @@ pub async fn run(args: CostArgs) -> anyhow::Result<Exit> {
         }
         Some(CostFormat::Wide) => table(&answer, true, Paint::stdout()),
         None => table(&answer, false, Paint::stdout()),
+    };
+    screen::print(&text)?;
+    if args.by == "namespace" && matches!(args.output, None | Some(CostFormat::Wide)) {
+        let response = api.call(&routes::TOKENS).query(of_tokens).send().await?;
+        // An older hub has no such route, and has counted nothing.
+        if let Some(report) = response.answer().ok().filter(|report| !report.rows.is_empty()) {
+            screen::print(&format!("\n{}", tokens::table(&report)))?;
+        }
+    }
+    Ok(Exit::Done)
+}
+
+fn print_tokens(report: &Verbatim<TokenReport>, format: Option<CostFormat>) -> anyhow::Result<Exit> {
+    let text = match format {
+        Some(CostFormat::Json) => DataFormat::Json.render(report.json())?,
+        Some(CostFormat::Yaml) => DataFormat::Yaml.render(report.json())?,
+        Some(CostFormat::Csv) => tokens::csv(report)?,
+        Some(CostFormat::Wide) | None => tokens::table(report),
     };
     screen::print(&text)?;
     Ok(Exit::Done)

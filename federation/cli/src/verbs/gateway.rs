@@ -10,6 +10,7 @@ use futures::future::BoxFuture;
 use http::uri::Authority;
 use http::{StatusCode, Uri};
 use muster_api::gateway::{CallerReview, CallerVerdicts, GatewayReport, RouteTable};
+use muster_api::tokens::TokenBatch;
 use muster_api::{Route, routes};
 use muster_gateway::{Config, Hub, HubError, Listeners};
 use parking_lot::Mutex;
@@ -62,6 +63,9 @@ pub struct GatewayArgs {
     /// Time for which a request waits for a ready serving replica
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration)]
     replica_wait: Duration,
+    /// Time for which a request waits for a Service that scales to zero
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = parse_duration)]
+    wake_timeout: Duration,
     /// Time without progress of a request or its answer after which the connection is closed
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = parse_duration)]
     idle_timeout: Duration,
@@ -129,9 +133,18 @@ impl GatewayArgs {
             Some(address) => address.clone(),
             None => reachable(&listeners.tunnels, "--tunnel-address")?.to_string(),
         };
-        let GatewayArgs { hub_grace, replica_wait, idle_timeout, .. } = *self;
+        let GatewayArgs { hub_grace, replica_wait, wake_timeout, idle_timeout, .. } = *self;
         let answer_timeout = self.answer_timeout.max(idle_timeout);
-        Ok(Config { url, tunnel_address, tls, hub_grace, replica_wait, idle_timeout, answer_timeout })
+        Ok(Config {
+            url,
+            tunnel_address,
+            tls,
+            hub_grace,
+            replica_wait,
+            wake_timeout,
+            idle_timeout,
+            answer_timeout,
+        })
     }
 }
 
@@ -166,6 +179,10 @@ impl Hub for Client {
 
     fn review(&self, review: CallerReview) -> BoxFuture<'_, Result<CallerVerdicts, HubError>> {
         Box::pin(self.ask(&routes::REVIEW_CALLERS, review))
+    }
+
+    fn count_tokens(&self, batch: TokenBatch) -> BoxFuture<'_, Result<(), HubError>> {
+        Box::pin(async { self.ask(&routes::COUNT_TOKENS, batch).await.map(drop) })
     }
 }
 

@@ -209,6 +209,7 @@ mod tests {
             idle postpone
             idle resume
             doctor
+            serve
             services
             cost
             events
@@ -236,6 +237,7 @@ mod tests {
             team add
             team remove
             auth can-i
+            auth key
         "#]]
         .assert_eq(&(found.join("\n") + "\n"));
     }

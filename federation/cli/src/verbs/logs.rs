@@ -6,6 +6,7 @@ mod streams;
 use std::time::Duration;
 
 use clap::Args;
+use futures::{StreamExt, TryStreamExt};
 use http::Method;
 use serde_json::Value;
 
@@ -15,6 +16,7 @@ use self::streams::LogStreams;
 use super::hub::HubArgs;
 use super::pick::{WORK, WorkKind};
 use super::pipeline_steps;
+use super::servers::{self, Server};
 use super::url::{escape, with_query};
 use crate::client::Api;
 use crate::exit::{Exit, Failure};
@@ -22,7 +24,7 @@ use crate::exit::{Exit, Failure};
 /// Arguments of `muster logs`.
 #[derive(Args)]
 pub struct LogsArgs {
-    /// job/NAME, jobset/NAME, pipelinerun/RUN with --step, or POD
+    /// job/NAME, jobset/NAME, deployment/NAME, isvc/NAME, pipelinerun/RUN with --step, or POD
     #[arg(value_name = "job/NAME|POD")]
     what: String,
     /// The step of a pipelinerun/RUN
@@ -151,6 +153,9 @@ pub async fn run(mut args: LogsArgs) -> anyhow::Result<Exit> {
         since: args.since,
         timestamps: args.timestamps,
     };
+    if let Some(server) = Server::parse(&args.what) {
+        return replicas(&api, &part, &server, args.prefix).await;
+    }
     match args.what.split_once('/') {
         Some(("pod" | "pods" | "po", _)) | None if args.all_ranks => {
             Err(Failure::usage("a pod has one rank; write job/NAME for all ranks of a job").into())
@@ -176,6 +181,28 @@ pub async fn run(mut args: LogsArgs) -> anyhow::Result<Exit> {
 async fn pod(api: &Api, part: &LogPart, name: &str, prefix: bool) -> anyhow::Result<Exit> {
     let prefix = prefix.then(|| format!("[{name}] "));
     copy(api, &LogStreams::default(), part, name, prefix.as_deref()).await?;
+    Ok(Exit::Done)
+}
+
+/// Prints the logs of the present replicas that have started: in turn, or side by side while it follows them.
+async fn replicas(api: &Api, part: &LogPart, server: &Server<'_>, prefix: bool) -> anyhow::Result<Exit> {
+    let mut pods = server.replicas(api).await?;
+    if pods.is_empty() {
+        return Err(Failure::negative(server.why_none(api).await?).into());
+    }
+    // Without any log, the hub's error says why.
+    if pods.iter().any(|pod| has_started(&pod["status"])) {
+        pods.retain(|pod| has_started(&pod["status"]));
+    }
+    let has_prefix = prefix || pods.len() > 1;
+    let copies = pods.iter().map(|one| async move {
+        // The first container is the server, and a transformer may follow it.
+        let server = || one["spec"]["containers"][0]["name"].as_str().map(str::to_owned);
+        let part = LogPart { container: part.container.clone().or_else(server), ..part.clone() };
+        pod(api, &part, servers::name_of(one), has_prefix).await
+    });
+    let at_once = if part.follow { pods.len() } else { 1 };
+    futures::stream::iter(copies).buffer_unordered(at_once).try_collect::<Vec<Exit>>().await?;
     Ok(Exit::Done)
 }
 

@@ -1,5 +1,7 @@
 //! `muster model`: registers the versions of models, moves their aliases, and shows where they came from.
 
+mod copies;
+pub mod hugging_face;
 mod mlflow;
 mod register;
 mod tables;
@@ -28,7 +30,7 @@ pub struct ModelArgs {
 
 #[derive(Subcommand)]
 enum ModelCommand {
-    /// Create a model's next version from a job's outputs, a folder, a bucket or MLflow
+    /// Create a model's next version from a job's outputs, a folder, a bucket, Hugging Face or MLflow
     Register(Common<register::RegisterArgs>),
     /// Point an alias at a version
     Promote(Common<PromoteArgs>),
@@ -238,12 +240,12 @@ async fn delete(api: Api, args: ReferenceArgs) -> anyhow::Result<Shown> {
     Ok(Shown { text: format!("{} deleted\n", args.model), json: to_json(&answer) })
 }
 
-async fn read(api: &Api, name: &str) -> Result<muster_api::Verbatim<ModelDetail>, Failure> {
+pub async fn read(api: &Api, name: &str) -> Result<muster_api::Verbatim<ModelDetail>, Failure> {
     api.call(&routes::MODEL).name(&api.namespace).name(name).ask().await
 }
 
 /// Returns the version with this number or alias, or else the newest.
-fn version_of<'a>(model: &'a ModelDetail, name: Option<&str>) -> Result<&'a ModelVersion, Failure> {
+pub fn version_of<'a>(model: &'a ModelDetail, name: Option<&str>) -> Result<&'a ModelVersion, Failure> {
     let Some(name) = name else { return model.versions.last().ok_or_else(|| missing(model, "version")) };
     let number = name.parse().or_else(|_| alias_of(model, name).map(|alias| alias.version))?;
     let found = model.versions.iter().find(|version| version.version == number);

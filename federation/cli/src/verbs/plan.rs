@@ -29,7 +29,7 @@ pub const EXIT_CODES: &str =
 /// Arguments of `muster plan`.
 #[derive(Args)]
 pub struct PlanArgs {
-    /// File with jobs or a compiled pipeline, YAML or JSON; `-` reads standard input
+    /// File with jobs, servers or a compiled pipeline, YAML or JSON; `-` reads standard input
     #[arg(short, long, value_name = "FILE", required = true)]
     filename: Vec<PathBuf>,
     /// Print the hub's answer, with exact amounts, instead of a table
@@ -65,7 +65,10 @@ pub async fn run(args: PlanArgs) -> anyhow::Result<Exit> {
     let api = args.hub.api()?;
     let objects = with_placements(given, &api.namespace);
     if objects.is_empty() {
-        return Err(Failure::input("no Job in the file; plan prices documents of kind Job").into());
+        return Err(Failure::input(
+            "no Job in the file; plan prices jobs, Deployments and InferenceServices",
+        )
+        .into());
     }
     show(&api, objects, args.output).await
 }
@@ -97,8 +100,7 @@ pub async fn show(api: &Api, mut objects: Vec<Value>, format: Option<DataFormat>
 fn with_placements(objects: Vec<Value>, default_namespace: &str) -> Vec<Value> {
     let place =
         |object: &Value| object["metadata"]["namespace"].as_str().unwrap_or(default_namespace).to_owned();
-    let (mut jobs, others): (Vec<Value>, Vec<Value>) =
-        objects.into_iter().partition(|object| WORK.iter().any(|work| object["kind"] == work.kind));
+    let (mut jobs, others): (Vec<Value>, Vec<Value>) = objects.into_iter().partition(is_planned);
     for job in &mut jobs {
         let namespace = place(job);
         let Some(annotations) = job["metadata"]["annotations"].as_object_mut() else { continue };
@@ -112,6 +114,12 @@ fn with_placements(objects: Vec<Value>, default_namespace: &str) -> Vec<Value> {
         }
     }
     jobs
+}
+
+/// The hub plans a job, or one replica of a server.
+fn is_planned(object: &Value) -> bool {
+    let mut kinds = WORK.iter().map(|work| work.kind).chain(["Deployment", "InferenceService"]);
+    kinds.any(|kind| object["kind"] == kind)
 }
 
 /// Returns the exit code for the worst verdict. An unknown verdict counts as waiting.

@@ -46,7 +46,7 @@ fn table(list: &ServiceList) -> String {
     let rows: Vec<Vec<String>> = list.services.iter().map(row).collect();
     let mut lines = vec![grid(&HEADER, &rows)];
     for ServiceRow { namespace, name, reason, .. } in
-        list.services.iter().filter(|service| service.ready == 0)
+        list.services.iter().filter(|service| service.ready == 0 && !is_asleep(service))
     {
         lines.push(harmless(&format!("{namespace}/{name} has no ready serving replica: {reason}")));
     }
@@ -59,12 +59,20 @@ fn table(list: &ServiceList) -> String {
     lines.join("\n") + "\n"
 }
 
+fn is_asleep(service: &ServiceRow) -> bool {
+    service.wakes && service.ready == 0 && service.replicas.is_empty()
+}
+
 fn row(service: &ServiceRow) -> Vec<String> {
     let cells = [
         service.namespace.clone(),
         service.name.clone(),
         if service.public { "public" } else { "token" }.to_owned(),
-        format!("{}/{}", service.ready, service.replicas.len()),
+        if is_asleep(service) {
+            "asleep".to_owned()
+        } else {
+            format!("{}/{}", service.ready, service.replicas.len())
+        },
         service.traffic.in_flight.to_string(),
         format!("{:.1}", service.traffic.per_second),
         service.traffic.failed.to_string(),

@@ -9,7 +9,7 @@ use super::{
     apply, audit, backup, burst, ca, cancel, chaos, checkpoint, cluster, completion, console, cost, curves,
     dataset, delete, describe, doctor, events, exec, gameday, gateway, get, idle, import, inspect,
     kubeconfig, logs, lost, model, new, node, notebook, pipeline, plan, prices, queue, replicas, restore,
-    secrets, services, ssh, status, store, top, upgrade, wait, why,
+    secrets, serve, services, ssh, status, store, top, upgrade, wait, why,
 };
 use crate::exit::Exit;
 
@@ -74,11 +74,13 @@ pub enum Verb {
     Node(node::NodeArgs),
     /// Check a member's GPUs, driver and runtime with a small job, and print a report
     Doctor(doctor::DoctorArgs),
+    /// Serve a language model from Hugging Face or the registry, under OpenAI's API
+    Serve(Box<serve::ServeArgs>),
     /// List Services with their serving replicas, traffic and cost
     Services(services::ServicesArgs),
     /// Run a gateway: one address for the Services of all members
     Gateway(gateway::GatewayArgs),
-    /// Show the total cost of attempts
+    /// Show the total cost of attempts, and the tokens of language models
     Cost(cost::CostArgs),
     /// Show events, including those of deleted objects
     Events(events::EventsArgs),
@@ -162,6 +164,7 @@ pub async fn run(verb: Verb) -> anyhow::Result<Exit> {
         Verb::Node(args) => Box::pin(node::run(args)).await,
         Verb::Doctor(args) => Box::pin(doctor::run(args)).await,
         Verb::Idle(args) => Box::pin(idle::run(args)).await,
+        Verb::Serve(args) => Box::pin(serve::run(*args)).await,
         Verb::Services(args) => Box::pin(services::run(args)).await,
         Verb::Gateway(args) => Box::pin(gateway::run(args)).await,
         Verb::Notebook(args) => Box::pin(notebook::run(args)).await,

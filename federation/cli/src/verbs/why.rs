@@ -1,21 +1,27 @@
 //! `muster why`: explains where a job runs, or why it waits and how to fix that.
 
 use clap::Args;
-use muster_api::jobs::{ClusterPods, Explanation, PodProblem};
+use muster_api::jobs::{ClusterPods, Explanation, JobQuery, PodProblem};
 use muster_api::routes;
+use serde_json::json;
 
 use super::grid::{grid, pairs};
 use super::hub::HubArgs;
 use super::output::DataFormat;
 use super::pick::{JobName, WorkKind};
 use super::screen::{self, Paint, Tone, harmless};
+use super::servers::{self, Server};
 use super::{estimate, setbacks, standing};
+use crate::client::Api;
 use crate::exit::{Exit, Failure};
+
+/// The most replicas that are explained at once.
+const REPLICAS_MAX: usize = 5;
 
 /// Arguments of `muster why`.
 #[derive(Args)]
 pub struct WhyArgs {
-    /// JOB, job/JOB, jobset/JOB, or NAMESPACE/JOB
+    /// JOB, job/JOB, jobset/JOB, deployment/NAME, isvc/NAME, or NAMESPACE/JOB
     #[arg(value_name = "JOB")]
     job: String,
     /// Print the hub's answer
@@ -32,6 +38,9 @@ pub async fn run(args: WhyArgs) -> anyhow::Result<Exit> {
     // Without a kind, the hub takes the first that has a job of this name.
     let query = WorkKind::given_in(&args.job).map(WorkKind::query).unwrap_or_default();
     let asked = api.call(&routes::EXPLAIN_JOB).name(&job.namespace).name(&job.name).query(query).ask().await;
+    if let (Err(_), Some(server)) = (&asked, Server::parse(&args.job)) {
+        return explain_replicas(&api, &server, args.output).await;
+    }
     let answer = asked.map_err(|failure| with_advice(failure, &args.job))?;
     let text = match args.output {
         Some(format) => format.render(answer.json())?,
@@ -44,13 +53,38 @@ pub async fn run(args: WhyArgs) -> anyhow::Result<Exit> {
     Ok(Exit::Done)
 }
 
-/// Points from a kind such as Deployment to its jobs. The hub is asked first, because a namespace may have that name.
+/// Explains the first replicas, of which those that are not ready come first.
+async fn explain_replicas(
+    api: &Api,
+    server: &Server<'_>,
+    format: Option<DataFormat>,
+) -> anyhow::Result<Exit> {
+    let pods = server.replicas(api).await?;
+    let mut answers = Vec::new();
+    for pod in pods.iter().take(REPLICAS_MAX) {
+        let call = api.call(&routes::EXPLAIN_JOB).name(&api.namespace).name(servers::name_of(pod));
+        answers.push(call.query(JobQuery { kind: Some("Pod".to_owned()) }).ask().await?);
+    }
+    let mut parts = Vec::from_iter(answers.iter().map(|answer| render(answer, Paint::stdout())));
+    match pods.len() {
+        0 => parts.push(format!("{}\n", server.why_none(api).await?)),
+        count if count > REPLICAS_MAX => parts.push(format!("and {} more replicas\n", count - REPLICAS_MAX)),
+        _ => {}
+    }
+    let text = match format {
+        Some(format) => format.render(&json!({"items": answers}))?,
+        None => parts.join("\n"),
+    };
+    screen::print(&text)?;
+    Ok(Exit::Done)
+}
+
+/// Points from a kind such as CronJob to its jobs. The hub is asked first, because a namespace may have that name.
 fn with_advice(failure: Failure, reference: &str) -> Failure {
     let Some((first, _)) = reference.split_once('/') else { return failure };
     let word = first.split('.').next().unwrap_or(first).to_ascii_lowercase();
     let child = match word.as_str() {
-        "deployment" | "deployments" | "deploy" | "replicaset" | "replicasets" | "rs" => "pod",
-        "inferenceservice" | "inferenceservices" | "isvc" => "pod",
+        "replicaset" | "replicasets" | "rs" => "pod",
         "cronjob" | "cronjobs" | "cj" => "job",
         "leaderworkerset" | "leaderworkersets" | "lws" => "jobset",
         _ => return failure,
@@ -147,18 +181,17 @@ fn pod_row(problem: &PodProblem) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use expect_test::expect;
-    use serde_json::json;
 
     use super::*;
     use crate::verbs::call::sample;
 
     #[test]
     fn a_kind_that_creates_jobs_points_to_them() {
-        let references = ["deployment.apps/web", "CronJob/nightly", "lws/llm", "team/train", "deploy"];
+        let references = ["replicaset.apps/web", "CronJob/nightly", "lws/llm", "team/train", "deploy"];
         let told =
             references.map(|reference| with_advice(Failure::negative("not found"), reference).to_string());
         expect![[r#"
-            not found; "deployment.apps" was read as a namespace. Run `muster get pods`, then `muster why pod/NAME`
+            not found; "replicaset.apps" was read as a namespace. Run `muster get pods`, then `muster why pod/NAME`
             not found; "CronJob" was read as a namespace. Run `muster get jobs`, then `muster why job/NAME`
             not found; "lws" was read as a namespace. Run `muster get jobsets`, then `muster why jobset/NAME`
             not found

@@ -19,7 +19,7 @@ async function freePort() {
 
 /** Returns a public Service and its Pod, which answers with the status that the path names. */
 function served(name, gpus, port) {
-  const program = `http.createServer((asked, answer) => answer.writeHead(asked.url.slice(1)).end()).listen(${port}, "127.0.0.1")`;
+  const program = `http.createServer((asked, answer) => answer.writeHead(Number(asked.url.slice(1)) || 200).end(JSON.stringify({ usage: { prompt_tokens: 1200 } }))).listen(${port}, "127.0.0.1")`;
   const { spec } = job(`default/${name}`, { script: `exec ${process.execPath} -e '${program}'`, gpus }).spec.template;
   spec.containers[0].ports = [{ containerPort: port }];
   const metadata = { name, labels: { app: name } };
@@ -50,6 +50,14 @@ test('a Service shows its replicas, traffic and cost', async (t) => {
   await tab.checkAccessibility();
   await tab.panel('Replicas').getByRole('link', { name: 'chat' }).click();
   await eventually(() => assert.equal(tab.hash, '#/jobs/default/chat?kind=Pod'));
+
+  assert.equal((await fetch(new URL('/v1/embeddings', url), { method: 'POST', body: '{"model": "chat"}' })).status, 200);
+  await eventually(async () => assert.equal((await world.hub.admin.json('cost --tokens')).rows.length, 1));
+  await tab.visit('#/costs');
+  await shows(tab.panel('Tokens'), /default\/chat\s+1\s+1,200/);
+  await tab.panel('Tokens').getByRole('link', { name: 'Caller' }).click();
+  await shows(tab.panel('Tokens'), '<anonymous>');
+  await tab.checkAccessibility();
 });
 
 test('a Service without a ready replica opens with the reason', async (t) => {

@@ -70,6 +70,7 @@ export const placementReviews = route('REVIEW_PLACEMENT', '/apis/muster.sh/v1alp
 export const services = view('SERVICES', '/muster/v1/services');
 export const quotas = view('QUOTAS', '/muster/v1/quotas');
 export const queue = view('QUEUE', '/muster/v1/queue');
+export const tokens = view('TOKENS', '/muster/v1/tokens');
 export const cost = view('COST', '/muster/v1/cost');
 export const budgets = view('BUDGETS', '/muster/v1/budgets');
 export const audit = view('AUDIT', '/muster/v1/audit');

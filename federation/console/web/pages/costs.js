@@ -15,6 +15,7 @@ import { LeftOut, table } from '../parts/table.js';
 import { Budgets } from './costs/budgets.js';
 import { Chart } from './costs/chart.js';
 import { csv } from './costs/sheet.js';
+import { Tokens } from './costs/tokens.js';
 
 /** @import { CostReport, CostRow } from 'api' */
 /** @import { Content } from '../lib/html.js' */
@@ -65,6 +66,7 @@ export function Costs({ query }) {
       <header>${groupings(by)}<div class="controls">${by.startsWith('label') && html`<${LabelChoice} by=${by} url=${url} />`}</div></header>
       ${loaded(polled, (data) => spending(data, per, query))}
     </section>
+    <${Tokens} namespace=${namespace} since=${since.toISOString()} until=${until.toISOString()} grouping=${query.tokens} />
     <${Budgets} namespace=${namespace} />`;
 }
 

@@ -14,7 +14,13 @@ import { LeftOut, table } from '../parts/table.js';
 /** @import { ServiceList, ServiceReplica, ServiceRow } from 'api' */
 
 /** @param {ServiceRow} row */
-const stateOf = (row) => html`<${State} state=${row.ready > 0 ? 'Ready' : 'NotReady'} />`;
+const isAsleep = (row) => row.wakes && row.ready === 0 && row.replicas.length === 0;
+
+/** @param {ServiceRow} row */
+function stateOf(row) {
+  const otherwise = isAsleep(row) ? 'Asleep' : 'NotReady';
+  return html`<${State} state=${row.ready > 0 ? 'Ready' : otherwise} />`;
+}
 
 /** @param {ServiceRow} row */
 const rateOf = (row) => number(row.traffic.perSecond?.toFixed(1));

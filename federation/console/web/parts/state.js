@@ -23,7 +23,7 @@ const STATES = {
   done: ['Complete', 'Succeeded', 'Cached', 'Within', 'Passed', 'Follower', 'Unharmed', 'Recovered', 'RunsOn'],
   waiting: ['Queued', 'Waiting', 'Pending', 'Granted'],
   changing: ['Reserved', 'Starting', 'Stopping', 'Terminating', 'Learner', 'Open', 'Exposed', 'Restarts'],
-  paused: ['Suspended', 'Stopped', 'Terminated', 'Cordoned', 'Drained', 'Draining', 'Aborted', 'Excused', 'Quarantined'],
+  paused: ['Suspended', 'Asleep', 'Stopped', 'Terminated', 'Cordoned', 'Drained', 'Draining', 'Aborted', 'Excused', 'Quarantined'],
   warning: ['Unknown', 'Low', 'Warning', 'SpotNotice', 'Fenced', 'Fault', 'ClockDrift', 'NotMeasured', 'Inconclusive', 'Quarantine'],
   failed: ['Failed', 'Lost', 'NotReady', 'OutOfContact', 'Exhausted', 'Unreachable', 'Critical', 'Refused', 'RanTwice', 'Fails'],
 };

@@ -10,7 +10,7 @@ use muster_core::State;
 use muster_files::{
     Bucket, BucketSecret, Error, PACK_BYTES_MAX, Pack, PackKey, PackStore, ReadPacks, packs_of,
 };
-use muster_kubeapi::kinds::secret_data;
+use muster_kubeapi::kinds::bucket_variables;
 use muster_kubeapi::status::{Reason, Status};
 use muster_model::{BucketSource, ContentDigest, FaultKind, Key, TimeMs, kinds};
 use muster_proto::federation::pb::{FilesRequest, FilesResponse};
@@ -134,7 +134,8 @@ impl Store {
         let secret = self.vault.open_object(secret).map_err(|error| Error::Unavailable(error.to_string()))?;
         let allowed = Allowed::new(&self.config.endpoints);
         let allows_endpoint = |url: &str| allowed.address(url).is_ok();
-        BucketSecret { values: &secret_data(&secret), allows_endpoint: &allows_endpoint }.open(&source.url)
+        BucketSecret { values: &bucket_variables(&secret), allows_endpoint: &allows_endpoint }
+            .open(&source.url)
     }
 
     /// Returns the packs of a tree.

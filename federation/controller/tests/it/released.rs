@@ -139,8 +139,10 @@ fn is_recorded(release: &Release, kind: &str) -> bool {
 }
 
 /// Kinds of which no recording has an object. A kind that is newer than all releases belongs here.
-const KINDS_IN_NO_RECORDING: [&str; 10] = [
+const KINDS_IN_NO_RECORDING: [&str; 12] = [
     // These are newer than all releases.
+    "ClusterServingRuntime",
+    "ServingRuntime",
     "PipelineRun",
     "PipelineSchedule",
     // The hub refuses or derives these.

@@ -9,6 +9,8 @@ use crate::kinds::render;
 /// The audiences that mean this hub.
 pub const AUDIENCES: [&str; 3] =
     ["muster", "https://kubernetes.default.svc", "https://kubernetes.default.svc.cluster.local"];
+/// The audience of keys, which gateways take below `/v1` and the hub nowhere.
+pub const MODELS_AUDIENCE: &str = "muster.sh/models";
 /// The kind of the marks on users whose credentials are all refused. It is never served.
 pub const DISABLED_USERS: &str = "disabledusers.muster.sh";
 

@@ -30,7 +30,7 @@ const WORK: [(&str, &str); 14] = [
     ("kubeflow.org", "pytorchjobs"),
     ("ray.io", "rayjobs"),
     ("trainer.kubeflow.org", "trainingruntimes trainjobs"),
-    ("serving.kserve.io", "inferenceservices"),
+    ("serving.kserve.io", "inferenceservices servingruntimes"),
     ("muster.sh", "datasets models pipelineruns pipelineschedules placements"),
 ];
 
@@ -176,6 +176,7 @@ fn view_fleet() -> Vec<Rule> {
         Rule::new(READ, "kueue.x-k8s.io", "clusterqueues cohorts resourceflavors workloadpriorityclasses"),
         Rule::new(READ, "resource.k8s.io", "deviceclasses"),
         Rule::new(READ, "scheduling.k8s.io", "priorityclasses"),
+        Rule::new(READ, "serving.kserve.io", "clusterservingruntimes"),
         Rule::new(READ, "trainer.kubeflow.org", "clustertrainingruntimes"),
     ]
 }

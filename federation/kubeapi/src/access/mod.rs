@@ -22,7 +22,9 @@ mod rule;
 mod tests;
 
 pub use action::Action;
-pub use credential::{AUDIENCES, BoundObject, Credential, CredentialForm, DISABLED_USERS, disabled_key};
+pub use credential::{
+    AUDIENCES, BoundObject, Credential, CredentialForm, DISABLED_USERS, MODELS_AUDIENCE, disabled_key,
+};
 pub use default_roles::role_updates;
 pub use freshness::Freshness;
 pub use grants::{Grant, Grants, Visibility};

@@ -49,6 +49,7 @@ pub use access::service_account::account_data;
 pub use access::signing_request::{CLIENT_SIGNER, SIGNING_REQUESTS};
 pub use chaos::fault::fault_json;
 pub use chaos::game_day::run_json;
+pub use companions::bucket_secret::bucket_variables;
 pub use companions::config_map::config_map_data;
 pub use companions::disruption_budget::pods_to_keep;
 pub use companions::resource_claims::shared_claims;

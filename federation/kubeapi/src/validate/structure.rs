@@ -48,13 +48,22 @@ impl StructureError {
 
 /// Returns all mismatches between `object` and `definition`. Unknown fields are ignored.
 pub fn structure(schemas: &Schemas, definition: &str, object: &Value) -> Vec<StructureError> {
-    let mut walk = Walk { schemas, owner: "", steps: Vec::with_capacity(USUAL_DEPTH), errors: Vec::new() };
+    let defaults_ports = definition.starts_with("io.kserve.");
+    let mut walk = Walk {
+        schemas,
+        defaults_ports,
+        owner: "",
+        steps: Vec::with_capacity(USUAL_DEPTH),
+        errors: Vec::new(),
+    };
     walk.value(&Type::Reference(definition.to_owned()), object);
     walk.errors
 }
 
 struct Walk<'a> {
     schemas: &'a Schemas,
+    /// Whether a probe's request may lack its port, as in KServe's schemas.
+    defaults_ports: bool,
     /// The definition that owns the current field.
     owner: &'a str,
     /// The way from the root to the current value. It becomes text only for an error.
@@ -100,6 +109,9 @@ impl<'a> Walk<'a> {
     }
 
     fn required(&mut self, definition: &'a Definition, map: &Map<String, Value>) {
+        if self.defaults_ports && self.owner == "io.k8s.api.core.v1.HTTPGetAction" {
+            return;
+        }
         for name in &definition.required {
             if map.get(name).is_none_or(Value::is_null) {
                 self.inside(Step::Field(name), |walk| {

@@ -455,6 +455,8 @@ fn rank_of(demand: &Demand, member: &Member, offer: &Offer, crowding: Crowding) 
         crowding,
         total: offer.quote.total + offer.quote.ahead,
         soft_taints: soft_taints(demand, member),
+        lacks_weights: demand.spec.rules.serving.is_some()
+            && offer.quote.data.iter().any(|need| need.fetch.is_some()),
         class: member.cluster().spec.price_class,
         apart: offer.apart,
     }

@@ -17,6 +17,8 @@ pub struct Rank {
     pub total: MicroUsd,
     /// The number of untolerated `PreferNoSchedule` taints.
     pub soft_taints: u32,
+    /// Whether a serving replica would have to fetch its weights first. Requests may be waiting for it.
+    pub lacks_weights: bool,
     /// Owned before rented before spot.
     pub class: PriceClass,
     /// Whether pods that prefer one topology domain may be spread over several.

@@ -1,15 +1,12 @@
 //! Lets a drain finish when successors do not start, for example because the drained replicas hold their quota. Replicas then
 //! stop one at a time, as far as disruption budgets allow.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
 use muster_core::State;
 use muster_kubeapi::kinds::deployment::Settings;
-use muster_kubeapi::kinds::{labels, pod_selector, pods_to_keep, render};
-use muster_model::{DurationMs, Key, Object, Selector, TimeMs, kinds, mutant};
+use muster_model::{DurationMs, TimeMs};
 
-use super::replica::{Leave, Replica, Stage, is_ready, marked_time};
+use super::budgets::may_disrupt;
+use super::replica::{Leave, Replica, Stage, marked_time};
 
 /// The annotation with the time since which a replica is the next one to stop.
 pub const NEXT_SINCE: &str = "muster.sh/draining-since";
@@ -52,46 +49,4 @@ pub fn drain<'a>(replicas: &'a [Replica], settings: &Settings, state: &State, no
         step.stop.push(next);
     }
     step
-}
-
-/// Checks the disruption budgets that select a replica, over all members. Returns the ready Pods that they count on.
-///
-/// # Errors
-/// The sentence of a Kubernetes API server, and the budget that needs the replica.
-pub fn may_disrupt(state: &State, replica: &Object) -> Result<Vec<Key>, String> {
-    let mut counted = Vec::new();
-    if !is_ready(replica) || mutant!(replicas_ignore_budgets) {
-        return Ok(counted);
-    }
-    let namespace = &replica.key.namespace;
-    for budget in state.in_namespace(kinds::DISRUPTION_BUDGET, namespace) {
-        let Some(selector) = pod_selector(&budget).filter(|selector| selects(selector, replica)) else {
-            continue;
-        };
-        let mut pods = state.in_namespace(kinds::POD, namespace);
-        pods.retain(|pod| selects(&selector, pod));
-        let needed = pods_to_keep(&budget, wanted(state, &pods));
-        pods.retain(|pod| is_ready(pod));
-        if pods.len() <= needed as usize {
-            return Err(format!(
-                "Cannot evict pod as it would violate the pod's disruption budget. {} needs {needed} ready pods and has {}",
-                budget.key.name,
-                pods.len()
-            ));
-        }
-        counted.extend(pods.iter().map(|pod| pod.key.clone()));
-    }
-    Ok(counted)
-}
-
-fn selects(selector: &Selector, pod: &Object) -> bool {
-    let labels = labels(pod);
-    selector.0.iter().all(|rule| rule.allows(labels.get(&**rule.key()).map(String::as_str)))
-}
-
-/// Returns the replicas that the Deployments of these Pods want.
-fn wanted(state: &State, pods: &[Arc<Object>]) -> u32 {
-    let owners = pods.iter().filter_map(|pod| state.deployment_of(pod));
-    let distinct: BTreeMap<&Key, &Arc<Object>> = owners.map(|owner| (&owner.key, owner)).collect();
-    distinct.into_values().map(|owner| Settings::of(&render::body(owner)).replicas).sum()
 }

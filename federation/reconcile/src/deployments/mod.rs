@@ -5,8 +5,10 @@
 //!                                                                         drain: the replica that must go without a successor
 //! ```
 //!
-//! `reconciler` turns these decisions into commands, and `status` reports them.
+//! `reconciler` turns these decisions into commands, and `status` reports them. `budgets` counts the replicas that
+//! disruption budgets select.
 
+mod budgets;
 mod drain;
 mod reconciler;
 mod replica;
@@ -15,5 +17,8 @@ mod rollout;
 mod staffing;
 mod status;
 
-pub use drain::may_disrupt;
+pub use budgets::{BUDGET_RECONCILER, may_disrupt};
 pub use reconciler::RECONCILER;
+pub use replica::is_ready;
+pub use staffing::STOP_FIRST;
+pub use status::WAITING;

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::drain::{NEXT_SINCE, drain};
 use super::replica::{Leave, READY_SINCE, Replica, Stage, marked_time};
 use super::revision::{NUMBER, Revision, revisions};
-use super::staffing::{Staffing, staff};
+use super::staffing::{STOP_FIRST, Staffing, staff};
 use super::{rollout, status};
 use crate::reconciler::{ChildChange, Plan, Reconciler};
 use crate::writes::{self, Uids, Write};
@@ -111,7 +111,8 @@ impl Planner<'_> {
     }
 
     fn change_replicas(&mut self, revision: &Revision) {
-        let Staffing { start, mut stop } = staff(revision, self.settings.spare);
+        let stop_first = self.manifest["metadata"]["annotations"][STOP_FIRST].as_str().unwrap_or_default();
+        let Staffing { start, mut stop } = staff(revision, self.settings.spare, stop_first);
         let drain = drain(&revision.replicas, &self.settings, self.state, self.now);
         self.wake_at(drain.review_at);
         if stop.is_empty() && !self.has_stopped {

@@ -12,6 +12,8 @@ pub const READY_SINCE: &str = "muster.sh/ready-since";
 /// The least time from a replica's creation to that of its successor, after a disruption and after another failure.
 const DISRUPTED_PAUSE: DurationMs = DurationMs::from_secs(5);
 const FAILED_PAUSE: DurationMs = DurationMs::from_secs(60);
+/// The time after which a replica without a place is worth a condition.
+const PLACED_WITHIN: DurationMs = DurationMs::from_secs(5);
 const DISRUPTIONS: [&str; 4] = ["Evicted", "Fenced", "Lost", "PodFailurePolicy"];
 
 /// A Pod of a Deployment.
@@ -58,6 +60,19 @@ impl Replica {
         self.stage > Stage::Stopping && self.leaves.is_none()
     }
 
+    /// Returns the reason why it has no place, once it has waited for one.
+    pub fn obstacle(&self) -> Option<String> {
+        if self.stage != Stage::Queued || self.changes_at.is_some() {
+            return None;
+        }
+        let name = &self.object.key.name;
+        let workload = self.object.job()?.workload.as_ref();
+        Some(match workload.and_then(|workload| Some((&workload.queue, workload.pending.as_ref()?))) {
+            Some((queue, pending)) => format!("{name} waits in the queue {queue}: {}", pending.message),
+            None => format!("{name} finds no place; see `muster why pod/{name}`"),
+        })
+    }
+
     /// Returns the reason for its end, unless that was a disruption.
     pub fn failure(&self) -> Option<&str> {
         let failure = finish(&self.object).filter(|finish| !is_disruption(finish))?.failure.as_ref()?;
@@ -86,7 +101,7 @@ fn stage(pod: &Object, settings: &Settings, now: TimeMs) -> (Stage, Option<TimeM
         return until(pod.meta.created.plus(pause), Stage::BackingOff, Stage::Ended);
     }
     if pod.job().is_some_and(|job| matches!(job.phase, JobPhase::Queued | JobPhase::Suspended)) {
-        return (Stage::Queued, None);
+        return until(pod.meta.created.plus(PLACED_WITHIN), Stage::Queued, Stage::Queued);
     }
     if !is_ready(pod) && !mutant!(started_replicas_count_as_ready) {
         return (Stage::Starting, None);

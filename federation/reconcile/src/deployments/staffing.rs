@@ -9,6 +9,9 @@ use muster_model::{SpotUse, mutant};
 use super::replica::{Leave, Replica, Stage};
 use super::revision::Revision;
 
+/// The annotation of a Deployment with the replicas that had the fewest requests when it was last scaled down.
+pub const STOP_FIRST: &str = "muster.sh/stop-first";
+
 /// The changes that a revision needs now.
 #[derive(Default)]
 pub struct Staffing<'a> {
@@ -17,14 +20,16 @@ pub struct Staffing<'a> {
     pub stop: Vec<&'a Replica>,
 }
 
-pub fn staff(revision: &Revision, spare: Option<u32>) -> Staffing<'_> {
+pub fn staff<'a>(revision: &'a Revision, spare: Option<u32>, stop_first: &str) -> Staffing<'a> {
+    let is_named = |replica: &Replica| stop_first.split(',').any(|name| *name == *replica.object.key.name);
     let all = &revision.replicas;
     let mut staffing = Staffing::default();
     let mut unwanted = Vec::from_iter(all.iter().filter(|replica| !replica.stays()));
     for (spot, wanted) in targets(revision, spare) {
         let mut present =
             Vec::from_iter(all.iter().filter(|replica| replica.stays() && replica.spot == spot));
-        present.sort_by_key(|replica| (Reverse(replica.stage), replica.object.meta.created));
+        present
+            .sort_by_key(|replica| (Reverse(replica.stage), is_named(replica), replica.object.meta.created));
         staffing.start.extend((present.len()..wanted).map(|_| spot));
         unwanted.extend(present.into_iter().skip(wanted));
     }

@@ -9,6 +9,8 @@ use super::replica::{Replica, Stage};
 use super::revision::Revision;
 use crate::conditions::{Condition, stored_condition};
 
+/// The condition of a Deployment with a replica that has no place.
+pub const WAITING: &str = "ReplicaWaiting";
 const PROGRESSING: &str = "Progressing";
 const UPDATING: &str = "ReplicaSetUpdated";
 const COMPLETE: &str = "NewReplicaSetAvailable";
@@ -43,6 +45,10 @@ pub fn of(deployment: &Value, revisions: &[Revision], refusal: Option<&str>, now
             Condition { name: "ReplicaFailure", holds: true, reason: "FailedCreate", message }
                 .after(old, now),
         );
+    }
+    if let Some(message) = &current.and_then(|revision| revision.replicas.iter().find_map(Replica::obstacle))
+    {
+        conditions.push(Condition { name: WAITING, holds: true, reason: "NoPlace", message }.after(old, now));
     }
     status["conditions"] = json!(conditions);
     status

@@ -1,7 +1,9 @@
 //! The manifests of an InferenceService's Deployments and of its Service.
 
-use muster_kubeapi::kinds::inference_service::{SERVICE_LABEL, pod_template};
-use muster_model::ModelUse;
+use muster_kubeapi::kinds::inference_service::{
+    PORT_NAME, SERVICE_LABEL, Settings, front_port, pod_template,
+};
+use muster_model::{ModelUse, mutant};
 use serde_json::{Value, json};
 use siphasher::sip::SipHasher13;
 
@@ -13,8 +15,11 @@ const COMPONENT_LABEL: &str = "component";
 /// The beginnings of the annotations that the Deployments take from their InferenceService.
 const PASSED_ON: [&str; 3] =
     ["muster.sh/placement", "muster.sh/spare-spot-replicas", "muster.sh/scale-down-delay"];
-/// The name of the server's port, because revisions may have different numbers.
-const PORT_NAME: &str = "predictor";
+const MIN_REPLICAS: &str = "muster.sh/min-replicas";
+/// The beginnings of the annotations that control the autoscaler.
+const SCALING: [&str; 3] = [MIN_REPLICAS, "muster.sh/max-replicas", "muster.sh/target-"];
+/// The time for which a replica that scales to zero may load before it is given up. Large weights must travel first.
+const START_SECONDS: u32 = 1_800;
 
 /// One of the two Deployments.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -46,7 +51,7 @@ impl Component {
 impl Revision {
     pub fn new(owner: &Value, model: Option<ModelUse>) -> Revision {
         let mut template = pod_template(owner, model.as_ref());
-        let port_name = &mut template["spec"]["containers"][0]["ports"][0]["name"];
+        let port_name = &mut front_port(owner, &mut template)["name"];
         if port_name.is_null() {
             *port_name = json!(PORT_NAME);
         }
@@ -66,45 +71,77 @@ pub fn set_revision(deployment: &mut Value, component: Component, revision: &Rev
     let service = &template["metadata"]["labels"][SERVICE_LABEL];
     spec["selector"] = json!({"matchLabels": {SERVICE_LABEL: service, COMPONENT_LABEL: component.word()}});
     spec["template"] = template;
-    // An old replica stops only after a new one is ready, so a broken version takes no capacity away.
-    spec["strategy"] =
-        json!({"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0, "maxSurge": "25%"}});
+    // A sleeping service starts a new revision once, so that its status tells whether that works.
+    if deployment["metadata"]["annotations"][REVISION] != revision.hash {
+        wake(deployment);
+    }
     deployment["metadata"]["annotations"][REVISION] = json!(revision.hash);
 }
 
-/// Gives a Deployment its placement, and this percentage of the predictor's range of replicas.
+/// Gives a Deployment its placement and strategy, and this percentage of the predictor's range of replicas.
 pub fn set_size(deployment: &mut Value, owner: &Value, percent: u64) {
-    let predictor = &owner["spec"]["predictor"];
-    let least = predictor["minReplicas"].as_u64().unwrap_or(1);
-    let most = predictor["maxReplicas"].as_u64().unwrap_or(least);
-    let [least, most] = [least, most].map(|count| (count * percent).div_ceil(100).max(1));
+    let settings = Settings::of(owner);
+    // By default an old replica stops only after a new one is ready, so a broken version takes no capacity away.
+    let careful = json!({"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0, "maxSurge": "25%"}});
+    let strategy = owner["spec"]["predictor"].get("deploymentStrategy").filter(|given| !given.is_null());
+    deployment["spec"]["strategy"] = strategy.cloned().unwrap_or(careful);
+    if settings.min_replicas == 0 {
+        deployment["spec"]["progressDeadlineSeconds"] = json!(START_SECONDS);
+    }
+    copy_annotations(deployment, &owner["metadata"]["annotations"], &PASSED_ON);
+    if settings.is_stopped {
+        deployment["spec"]["replicas"] = json!(0);
+        return copy_annotations(deployment, &Value::Null, &SCALING);
+    }
+    if deployment["metadata"]["annotations"][MIN_REPLICAS].is_null() {
+        wake(deployment);
+    }
+
+    let share = |count: u64| (count * percent).div_ceil(100).max(1).min(count);
+    let least = share(settings.min_replicas);
+    let most = share(settings.max_replicas);
     // Within the range, the number belongs to the autoscaler.
     let replicas = &mut deployment["spec"]["replicas"];
     *replicas = json!(replicas.as_u64().unwrap_or(least).clamp(least, most));
-
-    let mut annotations =
-        json!({"muster.sh/min-replicas": least.to_string(), "muster.sh/max-replicas": most.to_string()});
-    if let Some(target) = predictor["scaleTarget"].as_u64() {
-        annotations["muster.sh/target-requests"] = json!(target.to_string());
+    let mut scaling = json!({MIN_REPLICAS: least.to_string(), "muster.sh/max-replicas": most.to_string()});
+    if let Some(target) = settings.target {
+        let name =
+            if settings.follows_gpus { "muster.sh/target-gpu-percent" } else { "muster.sh/target-requests" };
+        scaling[name] = json!(target.to_string());
     }
-    copy_annotations(
-        deployment,
-        &annotations,
-        &["muster.sh/min-replicas", "muster.sh/max-replicas", "muster.sh/target-requests"],
-    );
-    copy_annotations(deployment, &owner["metadata"]["annotations"], &PASSED_ON);
+    copy_annotations(deployment, &scaling, &SCALING);
 }
 
-/// Makes a Service send this percentage of the requests to the canary, and the rest to the predictor.
-pub fn set_route(service: &mut Value, owner: &Value, percent: u64) {
+/// Makes a Service send the canary its percentage of the requests, if there is one, and the rest to the predictor.
+pub fn set_route(service: &mut Value, owner: &Value, canary_percent: Option<u64>) {
     let name = owner["metadata"]["name"].as_str().unwrap_or_default();
-    let port = owner["spec"]["predictor"]["containers"][0]["ports"][0]["name"].as_str().unwrap_or(PORT_NAME);
+    let port = front_port(owner, &mut pod_template(owner, None))["name"].take();
     service["spec"]["selector"] = json!({SERVICE_LABEL: name});
-    service["spec"]["ports"] = json!([{"name": "http", "port": 80, "targetPort": port}]);
+    // A weight of 0 would leave the canary as the last resort, but 0 % is KServe's way to reject it.
+    if canary_percent == Some(0) && !mutant!(rejected_canary_is_last_resort) {
+        service["spec"]["selector"][COMPONENT_LABEL] = json!(Component::Predictor.word());
+    }
+    service["spec"]["ports"] =
+        json!([{"name": "http", "port": 80, "targetPort": port.as_str().unwrap_or(PORT_NAME)}]);
+    let percent = canary_percent.unwrap_or(0);
     let weights =
         json!({Component::Predictor.name_in(name): 100 - percent, Component::Canary.name_in(name): percent});
     service["metadata"]["annotations"]["muster.sh/weights"] = json!(weights.to_string());
-    copy_annotations(service, &owner["metadata"]["annotations"], &["muster.sh/public"]);
+
+    let settings = Settings::of(owner);
+    let mut exposure = owner["metadata"]["annotations"].clone();
+    if let Some(seconds) = settings.timeout_seconds {
+        exposure["muster.sh/timeout"] = json!(format!("{seconds}s"));
+    }
+    if settings.is_predictive && exposure["muster.sh/openai"].is_null() {
+        exposure["muster.sh/openai"] = json!("false");
+    }
+    copy_annotations(service, &exposure, &["muster.sh/public", "muster.sh/timeout", "muster.sh/openai"]);
+}
+
+fn wake(deployment: &mut Value) {
+    let replicas = &mut deployment["spec"]["replicas"];
+    *replicas = json!(replicas.as_u64().unwrap_or(0).max(1));
 }
 
 /// Returns the manifest of a new child, without a spec.

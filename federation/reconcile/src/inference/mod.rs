@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!  InferenceService iris --> Deployment iris-predictor     the latest revision, or beside a canary the one before
-//!    with its model      --> Deployment iris-canary        the latest revision, while canaryTrafficPercent is below 100
+//!    with its model      --> Deployment iris-canary        the latest revision, while canaryTrafficPercent is below 100,
+//!                                                          and until the predictor has taken it over
 //!                        --> Service iris                  the weights of both
 //! ```
 

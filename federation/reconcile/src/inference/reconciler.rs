@@ -1,7 +1,7 @@
 //! Plans the writes of an InferenceService. It is planned when it, a child, a model of its namespace or a gateway changes.
 
 use muster_core::State;
-use muster_kubeapi::kinds::inference_service::{KIND, Storage, storage};
+use muster_kubeapi::kinds::inference_service::{KIND, Settings, Storage, storage};
 use muster_kubeapi::kinds::{annotation, render, same_content};
 use muster_model::{Command, Key, Kind, ModelUse, Object, Put, TimeMs, kinds, mutant};
 use serde_json::Value;
@@ -82,8 +82,11 @@ impl Planner<'_> {
         }
         let revision = self.model().map(|model| Revision::new(owner, model));
         let canary_percent = self.canary_percent(&predictor, revision.as_ref().ok());
+        let accepted_percent = revision.as_ref().ok().and_then(|latest| self.accepted_percent(latest));
         // The Service follows even without a model, so that it can always be made private.
-        self.store(service, |service| children::set_route(service, owner, canary_percent.unwrap_or(0)))?;
+        self.store(service, |service| {
+            children::set_route(service, owner, canary_percent.or(accepted_percent))
+        })?;
         let revision = revision?;
         self.store(predictor, |deployment| {
             if canary_percent.is_none() || mutant!(canary_replaces_predictor) {
@@ -97,8 +100,9 @@ impl Planner<'_> {
                 children::set_revision(deployment, Component::Canary, &revision);
                 children::set_size(deployment, owner, percent);
             })?;
-        } else if let Some(ended) = self.state.get(&canary).filter(|canary| canary.meta.deletion.is_none()) {
-            // The predictor's rollout may need its GPUs.
+        } else if accepted_percent.is_none()
+            && let Some(ended) = self.state.get(&canary).filter(|canary| canary.meta.deletion.is_none())
+        {
             self.writes.push(Write::of(writes::delete(ended)));
         }
         Ok(Rollout { revision, canary_percent })
@@ -126,6 +130,25 @@ impl Planner<'_> {
         let percent = self.manifest["spec"]["predictor"]["canaryTrafficPercent"].as_u64()?;
         let served = annotation(self.state.get(predictor)?, REVISION)?;
         (percent < 100 && served != latest?.hash).then_some(percent)
+    }
+
+    /// Returns the share of a canary that has been accepted, while it serves in place of the predictor's new replicas:
+    /// as much as its size allows. It ends early if they find no place, because they may need its GPUs.
+    fn accepted_percent(&self, latest: &Revision) -> Option<u64> {
+        let canary = status::deployment(self.owner, self.state, Component::Canary);
+        let predictor = status::deployment(self.owner, self.state, Component::Predictor);
+        let is_accepted = canary["metadata"]["annotations"][REVISION] == latest.hash
+            && canary["metadata"]["deletionTimestamp"].is_null();
+        let is_needed = !status::is_rolled_out(&predictor, latest) && status::obstacle(&predictor).is_none();
+        if !is_accepted
+            || !is_needed
+            || Settings::of(self.manifest).is_stopped
+            || mutant!(accepted_canary_ends_at_once)
+        {
+            return None;
+        }
+        let size = |deployment: &Value| deployment["spec"]["replicas"].as_u64().unwrap_or(0).max(1);
+        Some((100 * size(&canary)).div_ceil(size(&predictor)).min(100))
     }
 
     fn check_owned(&self, key: &Key) -> Result<(), String> {

@@ -1,12 +1,14 @@
 //! The address and the conditions of an InferenceService.
 
 use muster_core::State;
+use muster_kubeapi::kinds::inference_service::Settings;
 use muster_kubeapi::kinds::render;
 use muster_model::{Key, Kind, Object, TimeMs, kinds};
 use serde_json::{Value, json};
 
 use super::children::{Component, REVISION, Revision};
 use crate::conditions::{Condition, stored_condition};
+use crate::deployments::WAITING;
 use crate::writes::stored_kind;
 
 const LATEST_READY: &str = "LatestDeploymentReady";
@@ -35,15 +37,22 @@ pub fn of(
 ) -> Value {
     let old = &manifest["status"];
     let url = url(&owner.key, state);
+    let settings = Settings::of(manifest);
     let latest = match rollout {
+        Ok(_) if settings.is_stopped => Some(Problem {
+            reason: "Stopped",
+            message: "the annotation serving.kserve.io/stop is set; remove it to serve again".to_owned(),
+        }),
         Ok(rollout) => rollout_problem(owner, state, rollout, old),
         Err(why) => Some(Problem { reason: "Blocked", message: why.clone() }),
     };
     let serves = [Component::Predictor, Component::Canary]
         .into_iter()
         .any(|component| count(&deployment(owner, state, component), "readyReplicas") > 0);
-    let predictor =
-        (!serves).then(|| Problem { reason: "NoReadyReplica", message: "no replica is ready".to_owned() });
+    // A sleeping service answers too, only later.
+    let wakes = settings.min_replicas == 0 && latest.is_none();
+    let predictor = (!serves && !wakes)
+        .then(|| Problem { reason: "NoReadyReplica", message: "no replica is ready".to_owned() });
     let ingress = url.is_none().then(|| Problem {
         reason: "NoGateway",
         message: "the hub has no gateway; an administrator starts one with `muster gateway`".to_owned(),
@@ -62,6 +71,7 @@ pub fn of(
         ("observedGeneration", json!(owner.meta.generation)),
         ("url", json!(url)),
         ("model", model),
+        ("runtime", old["runtime"].clone()),
         ("latestRevision", json!(rollout.map(|rollout| &rollout.revision.hash))),
         ("canaryTrafficPercent", json!(rollout.and_then(|rollout| rollout.canary_percent))),
         ("conditions", json!(conditions.map(|(name, problem)| condition(name, problem, old, now)))),
@@ -83,24 +93,39 @@ fn rollout_problem(owner: &Object, state: &State, rollout: &Rollout, old: &Value
     }
     let component = if rollout.canary_percent.is_some() { Component::Canary } else { Component::Predictor };
     let deployment = deployment(owner, state, component);
-    let is_current = deployment["metadata"]["annotations"][REVISION] == *hash
-        && deployment["status"]["observedGeneration"] == deployment["metadata"]["generation"];
-    let has_old_replicas = count(&deployment, "replicas") > count(&deployment, "updatedReplicas");
-    let least = deployment["metadata"]["annotations"]["muster.sh/min-replicas"]
-        .as_str()
-        .and_then(|text| text.parse().ok());
-    if is_current && !has_old_replicas && count(&deployment, "availableReplicas") >= least.unwrap_or(1) {
+    if is_rolled_out(&deployment, &rollout.revision) {
         return None;
     }
-    let message = format!(
-        "the latest revision is not ready yet; see `kubectl describe deployment {}`",
-        component.name_in(&owner.key.name)
-    );
+    let message = match obstacle(&deployment) {
+        Some(obstacle) if count(&deployment, "readyReplicas") > 0 => {
+            format!(
+                "{obstacle}; a deploymentStrategy with maxUnavailable: 1 needs no room for another replica"
+            )
+        }
+        Some(obstacle) => obstacle.to_owned(),
+        None => format!("the latest revision is not ready yet; see `muster why isvc/{}`", owner.key.name),
+    };
     Some(Problem { reason: "RollingOut", message })
 }
 
+/// Whether a Deployment has enough available replicas of this revision, and no others.
+pub fn is_rolled_out(deployment: &Value, revision: &Revision) -> bool {
+    let annotations = &deployment["metadata"]["annotations"];
+    let is_current = annotations[REVISION] == revision.hash
+        && deployment["status"]["observedGeneration"] == deployment["metadata"]["generation"];
+    let has_old_replicas = count(deployment, "replicas") > count(deployment, "updatedReplicas");
+    let least =
+        annotations["muster.sh/min-replicas"].as_str().and_then(|text| text.parse().ok()).unwrap_or(1);
+    is_current && !has_old_replicas && count(deployment, "availableReplicas") >= least.max(1)
+}
+
+/// Returns the reason why a Deployment's replica has no place.
+pub fn obstacle(deployment: &Value) -> Option<&str> {
+    stored_condition(&deployment["status"], WAITING)["message"].as_str()
+}
+
 /// Returns a Deployment as clients see it, or null.
-fn deployment(owner: &Object, state: &State, component: Component) -> Value {
+pub fn deployment(owner: &Object, state: &State, component: Component) -> Value {
     let key = Key::new(kinds::DEPLOYMENT, &owner.key.namespace, &component.name_in(&owner.key.name));
     let own = state.get(&key).filter(|object| is_child(object, owner));
     own.map_or(Value::Null, |object| render::value(stored_kind(&key), object))

@@ -1,7 +1,7 @@
 //! The children of an InferenceService, as its spec and its model change. End-to-end tests cover the readiness of replicas.
 
 use muster_kubeapi::kinds::inference_service::KIND;
-use muster_kubeapi::kinds::{StoredKind, render};
+use muster_kubeapi::kinds::{Autoscaling, StoredKind, render};
 use muster_model::*;
 use serde_json::{Value, json};
 
@@ -127,7 +127,44 @@ fn a_canary_runs_beside_the_old_version_until_it_is_accepted_or_rejected() {
     assert_eq!(children(&hub), "iris-predictor: 4 x iris@1, 100%");
     promote(&mut hub, Some(2));
     serve(&mut hub, "minReplicas: 4, canaryTrafficPercent: 100");
+    assert_eq!(children(&hub), "iris-canary: 2 x iris@2, 50%; iris-predictor: 4 x iris@2, 50%");
+    // This hub has no members, so the predictor's new replicas find no place.
+    hub.pass(DurationMs::from_secs(5));
+    hub.settle();
     assert_eq!(children(&hub), "iris-predictor: 4 x iris@2, 100%");
+    assert_blocked(&hub, "finds no place");
+}
+
+#[test]
+fn a_canary_at_zero_percent_is_not_selected() {
+    let mut hub = with_model();
+    serve(&mut hub, "canaryTrafficPercent: 0");
+    promote(&mut hub, Some(2));
+    assert_eq!(shown(&hub, SERVICES, "iris")["spec"]["selector"]["component"], "predictor");
+}
+
+#[test]
+fn a_sleeping_service_starts_each_new_revision_and_a_stopped_one_none() {
+    let mut hub = with_model();
+    serve(&mut hub, "minReplicas: 0");
+    assert_eq!(children(&hub), "iris-predictor: 1 x iris@1, 100%");
+    let mut asleep = shown(&hub, kinds::DEPLOYMENT, "iris-predictor");
+    asleep["spec"]["replicas"] = json!(0);
+    hub.store(StoredKind::named("Deployment").unwrap(), &asleep.to_string());
+    hub.settle();
+    assert_eq!(children(&hub), "iris-predictor: 0 x iris@1, 100%");
+    promote(&mut hub, Some(2));
+    assert_eq!(children(&hub), "iris-predictor: 1 x iris@2, 100%");
+
+    let mut stopped = shown(&hub, kinds::INFERENCE_SERVICE, "iris");
+    stopped["metadata"]["annotations"]["serving.kserve.io/stop"] = json!("true");
+    hub.store(&KIND, &stopped.to_string());
+    promote(&mut hub, Some(1));
+    assert_eq!(children(&hub), "iris-predictor: 0 x iris@1, 100%");
+    assert_eq!(Autoscaling::read(&shown(&hub, kinds::DEPLOYMENT, "iris-predictor")), Ok(None));
+    assert_blocked(&hub, "serving.kserve.io/stop");
+    serve(&mut hub, "minReplicas: 0");
+    assert_eq!(children(&hub), "iris-predictor: 1 x iris@1, 100%");
 }
 
 #[test]
@@ -174,5 +211,10 @@ fn mutants_of_inference_services_are_caught() {
     mutants::assert_each_is_caught(&[
         ("moved_aliases_are_not_served", the_predictor_follows_its_alias_and_outlives_it as fn()),
         ("canary_replaces_predictor", a_canary_runs_beside_the_old_version_until_it_is_accepted_or_rejected),
+        (
+            "accepted_canary_ends_at_once",
+            a_canary_runs_beside_the_old_version_until_it_is_accepted_or_rejected,
+        ),
+        ("rejected_canary_is_last_resort", a_canary_at_zero_percent_is_not_selected),
     ]);
 }

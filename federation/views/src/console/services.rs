@@ -19,7 +19,7 @@ pub fn row<'a>(
     columns: &Columns<'a>,
     gateway: Option<&str>,
 ) -> ServiceRow {
-    let Selection { key, route, pods } = selection;
+    let Selection { key, route, pods, .. } = selection;
     let replicas = pods.iter().filter_map(|pod| {
         let name = &*pod.object.key.name;
         Some(ServiceReplica {
@@ -34,6 +34,7 @@ pub fn row<'a>(
         name: key.name.to_string(),
         url: gateway.map(|url| format!("{url}/{}", route.id)),
         public: route.public,
+        wakes: route.wakes,
         weights: route.weights.clone(),
         ready: route.replicas.len() as u64,
         reason: route.reason.clone(),

@@ -174,7 +174,18 @@ impl Inner {
         let Some(seen) = self.pod(&id) else { return self.observe_vanished(id) };
         let Seen { identity, state, ready, containers, restarts, node, address, created_ms, .. } =
             self.view.blame_gpus(seen);
-        Some(ObservedPod { id, identity, state, ready, containers, restarts, node, address, created_ms })
+        Some(ObservedPod {
+            failed_probe: None,
+            id,
+            identity,
+            state,
+            ready,
+            containers,
+            restarts,
+            node,
+            address,
+            created_ms,
+        })
     }
 
     /// Applies new or changed documents that a Pod references.

@@ -446,6 +446,10 @@ impl Backend for ProcessBackend {
     fn forward(&self, pod: PodId, port: u16) -> BoxFuture<'_, Result<Exec, BackendError>> {
         self.forward_to(pod, port).boxed()
     }
+
+    fn forward_to_server(&self, pod: PodId, port: u16) -> BoxFuture<'_, Result<Exec, BackendError>> {
+        self.forward_to_own(pod, port).boxed()
+    }
 }
 
 /// A pod that is ready to be launched.

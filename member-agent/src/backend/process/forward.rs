@@ -9,16 +9,37 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::mpsc;
 
 use super::backend::ProcessBackend;
+use super::listeners;
 use crate::backend::exec::{PART_BYTES, PARTS_MAX};
 use crate::backend::{BackendError, Exec, ExecInput, ExecOutput, PodId};
+use crate::shim::durable;
+use crate::shim::record::ShimRecord;
 use crate::shim::server::real_port;
-use crate::shim::spec::ShimSpec;
+use crate::shim::spec::{SHIM_FILE, ShimSpec};
 
 impl ProcessBackend {
     pub(super) async fn forward_to(&self, pod: PodId, port: u16) -> Result<Exec, BackendError> {
         let spec =
             self.blocking(move |backend| Ok(ShimSpec::read(&backend.folders.existing(&pod)?)?)).await?;
         connect(real_port(&spec.servers, port)).await
+    }
+
+    /// Connects only to a port that was reserved for the pod, or on which its own processes listen. Any pod can declare
+    /// the port of another team's server, or of a program of the machine.
+    pub(super) async fn forward_to_own(&self, pod: PodId, declared: u16) -> Result<Exec, BackendError> {
+        let own_port = move |backend: &ProcessBackend| {
+            let dir = backend.folders.existing(&pod)?;
+            let spec = ShimSpec::read(&dir)?;
+            let port = real_port(&spec.servers, declared);
+            if spec.servers.iter().any(|server| server.real_port == Some(port)) {
+                return Ok(port);
+            }
+            let shim = durable::read_json::<ShimRecord>(&dir, SHIM_FILE)?;
+            let is_own = shim.is_some_and(|record| listeners::are_below(record.shim.pid, port));
+            let foreign = || format!("the pod's own processes do not listen on port {port}");
+            is_own.then_some(port).ok_or_else(|| BackendError::NoExec(foreign()))
+        };
+        connect(self.blocking(own_port).await?).await
     }
 }
 

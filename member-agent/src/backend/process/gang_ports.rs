@@ -30,7 +30,6 @@ use std::time::{Duration, Instant};
 
 use crate::backend::error::BackendError;
 use crate::backend::folder::system;
-use crate::backend::gang::known_peers;
 
 /// The preferred port range, as far as it is outside the kernel's ephemeral range.
 const USUAL: Range<u16> = 20_000..32_768;
@@ -90,7 +89,7 @@ impl GangPorts {
     pub(crate) fn reserve(
         &self,
         epoch: &str,
-        ranks: u32,
+        count: u32,
         attempts: impl FnOnce() -> Result<BTreeMap<String, bool>, BackendError>,
     ) -> Result<Vec<Port>, BackendError> {
         if let Some(held) = self.lock().get(epoch) {
@@ -101,7 +100,6 @@ impl GangPorts {
         if let Some(held) = held.get(epoch) {
             return Ok(held.ports.clone());
         }
-        let count = known_peers(ranks);
         let ports = choose(&self.owner(epoch), epoch, count as usize);
         let ports = ports.map_err(system("find free ports for a gang"))?;
         self.store(epoch, &ports).map_err(system("write the ports of a gang"))?;
@@ -294,8 +292,7 @@ mod tests {
         let (dead, live_one) = (epoch(2), epoch(3));
         let first = agent.reserve(&dead, 1, || seen(&[])).unwrap();
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, first[0].number())).unwrap();
-        let large = agent.reserve(&live_one, 300, || seen(&[(&dead, false), (&live_one, true)])).unwrap();
-        assert_eq!(large.len(), 1, "too many for a list of peers");
+        let _next = agent.reserve(&live_one, 1, || seen(&[(&dead, false), (&live_one, true)])).unwrap();
         assert!(!state.path().join("gangs").join(&dead).exists());
         let again = agent.reserve(&dead, 1, || seen(&[(&dead, false), (&live_one, true)])).unwrap();
         assert_ne!(numbers(&again), numbers(&first), "it is in use");

@@ -24,6 +24,7 @@ mod forward;
 mod gang_ports;
 mod hosts;
 mod leftovers;
+mod listeners;
 mod look;
 mod observation;
 mod ports;

@@ -5,34 +5,46 @@ use serde::Deserialize;
 use super::backend::ProcessBackend;
 use super::fields::malformed;
 use super::gang_ports::Port;
+use crate::backend::gang::known_peers;
 use crate::backend::{BackendError, PodSpec, port_variable};
-use crate::shim::server::Server;
+use crate::shim::server::{Server, real_port};
 
 impl ProcessBackend {
-    /// Reserves the ports of a pod's attempt, and tells the pod. Also returns the servers of a replica.
+    /// Reserves the ports of a pod's attempt, and tells the pod. Also returns the servers of a replica or a leader.
     pub(super) fn reserve_ports(&self, pod: &mut PodSpec) -> Result<(Vec<Port>, Vec<Server>), BackendError> {
-        let reserve = |count| self.gang_ports.reserve(&pod.identity.epoch, count, || self.attempts());
-        if let Some(gang) = &mut pod.gang {
-            let ports = reserve(gang.size)?;
-            gang.ports = ports.iter().map(Port::number).collect();
-            return Ok((ports, Vec::new()));
-        }
-        if !pod.is_replica() {
+        let for_ranks = pod.gang.as_ref().map_or(0, |gang| known_peers(gang.size));
+        // All pods of an attempt get the same ports, so each pod of a group reserves that of its leader's server.
+        let for_servers = match pod.is_replica() {
+            true => u32::try_from(port_variable::containers(&mut pod.template).len()).unwrap_or(u32::MAX),
+            false => port_variable::is_of_group(&pod.template).into(),
+        };
+        if for_ranks == 0 && for_servers == 0 {
             return Ok((Vec::new(), Vec::new()));
         }
-        let containers = port_variable::containers(&mut pod.template);
-        let ports = reserve(u32::try_from(containers.len()).unwrap_or(u32::MAX))?;
-        let mut servers = Vec::new();
-        for (container, port) in containers.into_iter().zip(&ports) {
-            let mut server = Server::deserialize(&*container).map_err(|error| {
-                malformed("template.spec.containers", &format!("a port or probe is wrong: {error}"))
-            })?;
-            server.real_port = server.ports.first().map(|_| port.number());
-            if let Some(port) = server.real_port {
-                port_variable::set(container, port.into());
-            }
-            servers.push(server);
+        let ports =
+            self.gang_ports.reserve(&pod.identity.epoch, for_ranks + for_servers, || self.attempts())?;
+        let mut numbers = ports.iter().map(Port::number);
+        if let Some(gang) = &mut pod.gang {
+            gang.ports = numbers.by_ref().take(for_ranks as usize).collect();
         }
+        let servers = if pod.serves() { give_ports(pod, numbers)? } else { Vec::new() };
         Ok((ports, servers))
     }
+}
+
+/// Gives a free port to each container that declares one, as long as there are any.
+fn give_ports(pod: &mut PodSpec, mut free: impl Iterator<Item = u16>) -> Result<Vec<Server>, BackendError> {
+    let mut servers = Vec::new();
+    for container in port_variable::containers(&mut pod.template) {
+        let mut server = Server::deserialize(&*container).map_err(|error| {
+            malformed("template.spec.containers", &format!("a port or probe is wrong: {error}"))
+        })?;
+        server.real_port = server.ports.first().and_then(|_| free.next());
+        if let Some(port) = server.real_port {
+            port_variable::set(container, port.into());
+        }
+        servers.push(server);
+    }
+    port_variable::link(&mut pod.template, |declared| real_port(&servers, declared));
+    Ok(servers)
 }

@@ -93,7 +93,8 @@ async fn get(url: &str, headers: &[Header]) -> Result<()> {
     for Header { name, value } in headers {
         request = request.header(name, value);
     }
-    request.send().await?.error_for_status()?;
+    let status = request.send().await?.status();
+    ensure!(status.as_u16() < 400, "it answers {status}");
     Ok(())
 }
 

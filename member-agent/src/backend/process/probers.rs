@@ -18,5 +18,7 @@ pub(super) struct Probers(pub Arc<Mutex<BTreeMap<(PodId, usize), Prober>>>);
 pub(super) struct Prober {
     pub since_ms: u64,
     pub is_ready: Arc<AtomicBool>,
+    /// The last result of a probe that has reached its threshold of failures.
+    pub failure: Arc<Mutex<Option<String>>>,
     pub task: JoinSet<()>,
 }

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use muster_model::mutant;
+use parking_lot::Mutex;
 
 use super::backend::{ANSWER_PATIENCE, ProcessBackend};
 use super::probe_checks::Target;
@@ -20,6 +21,7 @@ struct Run {
     target: Target,
     since_ms: u64,
     is_ready: Arc<AtomicBool>,
+    failure: Arc<Mutex<Option<String>>>,
 }
 
 impl ProcessBackend {
@@ -43,6 +45,8 @@ impl ProcessBackend {
                 });
                 is_ready = prober.is_ready.load(Ordering::Relaxed);
                 status.ready = Some(is_ready);
+                pod.failed_probe =
+                    pod.failed_probe.take().or(prober.failure.lock().clone().filter(|_| !is_ready));
                 probers.insert(key, prober);
             }
             *pod.ready.get_or_insert(true) &= is_ready;
@@ -52,7 +56,12 @@ impl ProcessBackend {
 
 fn start(target: Target, since_ms: u64) -> Prober {
     let mut prober = Prober { since_ms, ..Prober::default() };
-    let run = Run { target, since_ms, is_ready: Arc::clone(&prober.is_ready) };
+    let run = Run {
+        target,
+        since_ms,
+        is_ready: Arc::clone(&prober.is_ready),
+        failure: Arc::clone(&prober.failure),
+    };
     prober.task.spawn(run.probe());
     prober
 }
@@ -100,14 +109,9 @@ impl Run {
             in_a_row = if last.replace(passed) == Some(passed) { in_a_row.saturating_add(1) } else { 1 };
             let threshold = if passed { probe.success_threshold } else { probe.failure_threshold };
             if let Err(error) = result
-                && in_a_row == threshold
+                && in_a_row >= threshold
             {
-                tracing::warn!(
-                    pod = self.target.spec.pod.name,
-                    container = self.target.server().name,
-                    error = format!("{error:#}"),
-                    "a probe fails"
-                );
+                self.note_failure(&error);
             }
             if last != known && in_a_row >= threshold {
                 return passed;
@@ -138,7 +142,22 @@ impl Run {
         }
     }
 
+    fn note_failure(&self, error: &anyhow::Error) {
+        let container = &self.target.server().name;
+        let result = Some(format!("the probe of container {container} fails: {}", error.root_cause()));
+        if std::mem::replace(&mut *self.failure.lock(), result.clone()) != result {
+            tracing::warn!(
+                pod = self.target.spec.pod.name,
+                container,
+                error = format!("{error:#}"),
+                "a probe fails"
+            );
+            self.target.backend.changes.notify();
+        }
+    }
+
     fn set_ready(&self, is_ready: bool) {
+        self.failure.lock().take_if(|_| is_ready);
         self.is_ready.store(is_ready, Ordering::Relaxed);
         self.target.backend.changes.notify();
     }

@@ -47,6 +47,9 @@ pub(crate) fn waits(message: String) -> BackendError {
 pub(super) fn ignored(pod: &PodSpec) -> impl Iterator<Item = String> {
     let ignored = pod.documents.iter().filter(|document| match document.kind {
         DocumentKind::ConfigMap | DocumentKind::Secret => false,
+        // The gateways and the hub act on these.
+        DocumentKind::Service if pod.serves() => false,
+        DocumentKind::DisruptionBudget if pod.is_replica() => false,
         DocumentKind::Service => pod.service.as_ref().is_none_or(|names| names.name != document.name),
         DocumentKind::ServiceAccount => !document.data.is_empty(),
         DocumentKind::VolumeClaim

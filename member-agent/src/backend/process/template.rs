@@ -103,7 +103,7 @@ fn whole(
     warnings.extend(super::references::ignored(pod));
     let mut containers = Vec::new();
     for (role, container) in fields {
-        warnings.extend(container_warnings(container, pod.is_replica())?);
+        warnings.extend(container_warnings(container, pod.serves())?);
         containers.push(container_plan(pod, spec, *role, container, machine, documents, &mut warnings)?);
     }
     let used: BTreeSet<String> =
@@ -294,14 +294,14 @@ fn spec_warnings(spec: &Fields<'_>) -> Result<Vec<String>, BackendError> {
     Ok(warnings)
 }
 
-fn container_warnings(container: &Fields<'_>, is_replica: bool) -> Result<Vec<String>, BackendError> {
+fn container_warnings(container: &Fields<'_>, serves: bool) -> Result<Vec<String>, BackendError> {
     let mut warnings = Vec::new();
     if let Some(image) = container.text("image")? {
         warnings
             .push(format!("image {image} is ignored: the process backend runs the command on this machine"));
     }
     let mut ignored = vec!["securityContext", "livenessProbe", "readinessProbe", "startupProbe", "lifecycle"];
-    if is_replica {
+    if serves {
         ignored.retain(|field| !field.ends_with("Probe"));
         let mut words = container.texts("command")?.into_iter().chain(container.texts("args")?);
         if container.is_filled("ports") && !words.any(|word| word.contains("PORT")) {

@@ -177,6 +177,7 @@ fn replica_of_a_deployment() {
         deployment: "chat".into(),
         spot: Some(SpotUse::Require),
         apart: muster_model::Added::default(),
+        links_ports: muster_model::Added::default(),
     };
     let rules = JobRules { serving: Some(Arc::new(serving)), ..JobRules::default() };
     let spec = JobSpec { rules, ..JobSpec::default() };

@@ -1,7 +1,11 @@
-//! `muster auth`: asks the hub about identities and rights.
+//! `muster auth`: asks the hub about identities and rights, and for keys.
+
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use http::Method;
+use muster_api::routes;
+use muster_api::users::KeyRequest;
 use muster_controller::access::{Identity, texts};
 use serde_json::{Value, json};
 
@@ -11,7 +15,9 @@ use crate::exit::{Exit, Failure};
 use crate::verbs::grid::{grid, pairs};
 use crate::verbs::hub::HubArgs;
 use crate::verbs::kinds::Kinds;
+use crate::verbs::output::DataFormat;
 use crate::verbs::screen::{self, harmless};
+use crate::verbs::{files, parse_duration};
 
 /// The resources of Muster's own verbs, so that `can-i drain` needs no second word.
 const OWN_VERBS: [(&str, &str); 5] = [
@@ -36,9 +42,23 @@ enum AuthCommand {
     CanI(CanIArgs),
     /// Show your user and groups
     Whoami(HubArgs),
+    /// Print a new key for OpenAI's API at the gateway; it can only call your models
+    Key(KeyArgs),
     /// Manage the OpenID Connect provider whose tokens the hub accepts
     #[command(subcommand)]
     Oidc(OidcCommand),
+}
+
+#[derive(Args)]
+struct KeyArgs {
+    /// Lifetime; the key also ends with your own credential, or after a day under single sign-on
+    #[arg(long, value_name = "DURATION", default_value = "30d", value_parser = parse_duration)]
+    ttl: Duration,
+    /// Print the key with its id and its end
+    #[arg(short, long, value_enum)]
+    output: Option<DataFormat>,
+    #[command(flatten)]
+    hub: HubArgs,
 }
 
 #[derive(Args)]
@@ -74,8 +94,27 @@ pub async fn run(args: AuthArgs) -> anyhow::Result<Exit> {
         AuthCommand::CanI(args) if args.list => list(&args.hub.api()?).await,
         AuthCommand::CanI(args) => can_i(args).await,
         AuthCommand::Whoami(hub) => whoami(&hub.api()?).await,
+        AuthCommand::Key(args) => key(args).await,
         AuthCommand::Oidc(command) => oidc::run(command).await,
     }
+}
+
+async fn key(args: KeyArgs) -> anyhow::Result<Exit> {
+    let api = args.hub.api()?;
+    files::require_route(&api, routes::ISSUE_KEY.path, "keys").await?;
+    let issued =
+        api.call(&routes::ISSUE_KEY).body(&KeyRequest { ttl_seconds: args.ttl.as_secs() }).ask().await?;
+    match args.output {
+        Some(format) => screen::print(&format.render(issued.json())?)?,
+        None => {
+            screen::warn(&harmless(&format!(
+                "the key has the id {}, and lasts until {}",
+                issued.id, issued.expires_at
+            )));
+            screen::print(&format!("{}\n", harmless(&issued.key)))?;
+        }
+    }
+    Ok(Exit::Done)
 }
 
 async fn can_i(args: CanIArgs) -> anyhow::Result<Exit> {

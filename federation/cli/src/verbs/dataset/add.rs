@@ -36,9 +36,9 @@ pub struct AddArgs {
 /// Flags that describe the source of a dataset or a model.
 #[derive(Args)]
 pub struct SourceArgs {
-    /// The Secret with the bucket's credentials
+    /// The Secret with the bucket's credentials, or a model's HF_TOKEN
     #[arg(long, value_name = "NAME")]
-    secret: Option<String>,
+    pub secret: Option<String>,
     /// The bucket's region, for prices
     #[arg(long, value_name = "PROVIDER/REGION")]
     region: Option<String>,

@@ -1,22 +1,18 @@
 //! Copies a version from MLflow's registry. Its files can be overwritten there, so a second copy must have the same hash.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File, Permissions};
-use std::io;
-use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
-use std::time::SystemTime;
+use std::fs;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use http::{Method, StatusCode};
+use http::Method;
 use muster_api::models::ModelVersion;
-use muster_api::routes;
 use muster_controller::{MLFLOW_SECRET, MLFLOW_URI};
 use muster_files::{Progress, Rules, Scan};
 use muster_tracking::mlflow::{Error, ModelFile, Server, URI_VARIABLE, Version};
 use serde_json::Value;
 use tempfile::TempDir;
 
+use super::copies::{normalize, versions};
 use crate::client::Api;
 use crate::exit::Failure;
 use crate::verbs::files::Bar;
@@ -98,15 +94,6 @@ async fn readable(api: &Api, path: &str) -> Result<Value, Failure> {
     Ok(api.request(Method::GET, path, None).await?.json().unwrap_or_default())
 }
 
-async fn versions(api: &Api, model: &str) -> Result<Vec<ModelVersion>, Failure> {
-    let response = api.call(&routes::MODEL).name(&api.namespace).name(model).send().await?;
-    if response.reply.status == StatusCode::NOT_FOUND {
-        Ok(Vec::new())
-    } else {
-        Ok(response.answer()?.into_typed().versions)
-    }
-}
-
 async fn download(server: &Server, version: &Version, files: &[ModelFile]) -> Result<TempDir, Failure> {
     if files.is_empty() {
         return Err(Failure::negative(format!(
@@ -133,25 +120,6 @@ async fn download(server: &Server, version: &Version, files: &[ModelFile]) -> Re
     Ok(folder)
 }
 
-/// A tree's digest includes times and modes.
-fn normalize(folder: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
-        let path = entry?.path();
-        if path.is_dir() {
-            normalize(&path)?;
-        }
-        fs::set_permissions(&path, Permissions::from_mode(if path.is_dir() { 0o755 } else { 0o644 }))?;
-        // Zip files cannot hold times before 1980.
-        File::open(&path)?
-            .set_modified(SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(1_000_000_000))?;
-    }
-    Ok(())
-}
-
-fn size(files: &[ModelFile]) -> u64 {
-    files.iter().map(|file| file.bytes).fold(0, u64::saturating_add)
-}
-
 impl From<Error> for Failure {
     fn from(error: Error) -> Failure {
         let message = harmless(&error.to_string());
@@ -164,4 +132,8 @@ impl From<Error> for Failure {
             Error::File(_) => Failure::state(message),
         }
     }
+}
+
+fn size(files: &[ModelFile]) -> u64 {
+    files.iter().map(|file| file.bytes).fold(0, u64::saturating_add)
 }

@@ -9,6 +9,7 @@ use muster_api::{routes, to_json};
 use muster_model::{Epoch, Key};
 
 use super::Shown;
+use super::hugging_face::{self, Snapshot};
 use super::mlflow::{self, Import};
 use crate::client::Api;
 use crate::exit::Failure;
@@ -27,7 +28,7 @@ use muster_controller::manifests::indexes::Indexes;
 pub struct RegisterArgs {
     /// The model's name
     name: String,
-    /// A job's outputs, a folder to upload, mlflow://NAME@ALIAS to copy, or s3://, gs:// or az://BUCKET/PREFIX to read in place
+    /// A job's outputs, a folder to upload, hf://ORG/MODEL or mlflow://NAME@ALIAS to copy, or s3://, gs:// or az://BUCKET/PREFIX to read in place
     #[arg(long, value_name = "job/NAME|FOLDER|URL")]
     from: String,
     /// The pod whose outputs to take, if several of the job's pods have some
@@ -51,6 +52,18 @@ pub(super) async fn run(api: Api, args: RegisterArgs) -> anyhow::Result<Shown> {
             "--index names a pod of a job, and so does --best; leave it out for other sources",
         )
         .into());
+    }
+    if args.from.starts_with(hugging_face::SCHEME) {
+        let snapshot = Box::pin(Snapshot::find(&api, &args.from, args.flags.secret.as_deref())).await?;
+        let metrics = BTreeMap::from_iter(args.metric);
+        let request = RegisterRequest {
+            metrics,
+            allowed_regions: args.flags.allowed_regions,
+            run: own_run(&api.namespace),
+            ..RegisterRequest::default()
+        };
+        let copy = Box::pin(snapshot.register(&api, &args.name, request)).await?;
+        return Ok(Shown { text: format!("{}\n", copy.news), json: to_json(&copy.version) });
     }
     let (tree, known_metrics) = match (args.from.strip_prefix(mlflow::SCHEME), &args.best) {
         (Some(source), _) => match Box::pin(mlflow::import(&api, &args.name, source)).await? {

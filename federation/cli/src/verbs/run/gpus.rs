@@ -24,6 +24,24 @@ const PRODUCTS: [&str; 16] = [
     "Tesla-V100-SXM2-32GB",
 ];
 
+/// The memory in GiB of products whose name does not have it, by a word of that name.
+const MEMORY_GIB: [(&str, u64); 14] = [
+    ("3090", 24),
+    ("4090", 24),
+    ("5090", 32),
+    ("A10", 24),
+    ("A10G", 24),
+    ("A40", 48),
+    ("A6000", 48),
+    ("B200", 180),
+    ("H100", 94),
+    ("H200", 141),
+    ("L4", 24),
+    ("L40", 48),
+    ("L40S", 48),
+    ("T4", 16),
+];
+
 /// The GPUs of one pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Gpus {
@@ -65,6 +83,17 @@ impl Gpus {
     }
 }
 
+/// Returns the most memory that a product with this name has, if that is known.
+pub fn memory_bytes(product: &str) -> Option<u64> {
+    // A slice such as `1g.10gb` comes last, after the size of the whole GPU.
+    let mut sizes = product
+        .split(['-', '.', ' ', '_'])
+        .filter_map(|word| word.to_ascii_lowercase().strip_suffix("gb")?.parse().ok());
+    let listed =
+        || MEMORY_GIB.iter().find(|(known, _)| words(product).any(|word| word.eq_ignore_ascii_case(known)));
+    sizes.next_back().or_else(|| listed().map(|(_, gib)| *gib))?.checked_mul(1 << 30)
+}
+
 fn words(name: &str) -> impl Iterator<Item = &str> {
     name.split(['-', ' ', '_']).filter(|word| !word.is_empty())
 }
@@ -88,6 +117,16 @@ mod tests {
             let products = Vec::from_iter(gpus.products(&fleet)).join(" ");
             assert_eq!((gpus.count, products.as_str()), (count, want), "{text}");
         }
+    }
+
+    #[test]
+    fn a_product_has_its_memory_in_its_name_or_in_the_table() {
+        let products =
+            ["NVIDIA-A100-SXM4-40GB", "NVIDIA-A100-SXM4-40GB-MIG-1g.5gb", "NVIDIA-L4", "NVIDIA-L40S", "Z9"];
+        assert_eq!(
+            products.map(|product| Some(memory_bytes(product)? >> 30)),
+            [Some(40), Some(5), Some(24), Some(48), None]
+        );
     }
 
     #[test]

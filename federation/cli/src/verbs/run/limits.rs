@@ -12,10 +12,15 @@ const RESOURCES: &str = "/spec/template/spec/containers/0/resources";
 ///
 /// Rules that cannot be listed count as absent. The hub still enforces them, and refuses the job if it needs a limit.
 pub async fn add(api: &Api, manifest: &mut Value) {
-    let (ranges, quotas) = tokio::join!(list(api, "limitranges"), list(api, "resourcequotas"));
     if let Some(resources) = manifest.pointer_mut(RESOURCES) {
-        complete(resources, &ranges, &quotas);
+        add_to(api, resources).await;
     }
+}
+
+/// Like [`add`] for the `resources` of one container.
+pub async fn add_to(api: &Api, resources: &mut Value) {
+    let (ranges, quotas) = tokio::join!(list(api, "limitranges"), list(api, "resourcequotas"));
+    complete(resources, &ranges, &quotas);
 }
 
 async fn list(api: &Api, plural: &str) -> Vec<Value> {

@@ -211,7 +211,7 @@ impl JobArgs {
             return Some("--checkpoint-every alone stores nothing unless the program does; --checkpoint-dir DIR stores its folder".to_owned());
         }
         let gpus = self.pod.gpus.count.saturating_mul(self.nodes.map_or(1, |sizes| sizes.max));
-        matches!(options.spot.as_deref(), Some("require" | "prefer"))
+        matches!(options.place.spot.as_deref(), Some("require" | "prefer"))
             .then(|| super::checkpoints::spot_advice(options.time, gpus))
     }
 
@@ -324,7 +324,7 @@ impl JobArgs {
     }
 }
 
-fn variable(text: &str) -> Result<(String, String), &'static str> {
+pub fn variable(text: &str) -> Result<(String, String), &'static str> {
     let (name, value) =
         text.split_once('=').filter(|(name, _)| !name.is_empty()).ok_or("write NAME=VALUE")?;
     Ok((name.to_owned(), value.to_owned()))
@@ -346,12 +346,12 @@ fn array_size(text: &str) -> Result<u32, String> {
     })
 }
 
-fn cpus(text: &str) -> Result<String, &'static str> {
+pub fn cpus(text: &str) -> Result<String, &'static str> {
     quantity(text, &["", "m"]).ok_or("write a number above 0, such as 8, 0.5 or 500m")
 }
 
 /// A bare number would mean bytes, and `m` thousandths of one.
-fn memory(text: &str) -> Result<String, &'static str> {
+pub fn memory(text: &str) -> Result<String, &'static str> {
     quantity(text, &["Mi", "Gi", "Ti", "M", "G", "T"])
         .ok_or("write a size with its unit, such as 512Mi or 64Gi")
 }

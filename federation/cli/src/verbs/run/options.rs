@@ -1,5 +1,6 @@
 //! The flags of `muster run` that become placement options, and the facts from the hub that complete them.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::Args;
@@ -28,19 +29,8 @@ pub struct OptionArgs {
     /// Dataset that the job reads; may be repeated
     #[arg(long, value_name = "NAME", help_heading = FILES)]
     data: Vec<String>,
-    /// Run only in this region, such as us-east-1 or aws/us-east-1; may be repeated
-    #[arg(long, value_name = "REGION", value_delimiter = ',', value_parser = Region::parse, help_heading = PLACE)]
-    region: Vec<Region>,
-    /// Run only where the driver supports this CUDA, such as 12.4
-    #[arg(long, value_name = "VERSION", value_parser = cuda, help_heading = PLACE)]
-    cuda: Option<CudaVersion>,
-    /// Use of spot machines; without a value, require [default: prefer]
-    #[arg(long, value_name = "USE", num_args = 0..=1, default_missing_value = "require")]
-    #[arg(value_parser = ["never", "prefer", "require"], help_heading = PLACE)]
-    pub spot: Option<String>,
-    /// Highest price of all pods together, in USD per hour
-    #[arg(long, value_name = "USD", value_parser = amount, help_heading = PLACE)]
-    max_hourly_cost: Option<String>,
+    #[command(flatten)]
+    pub place: PlaceArgs,
     /// Time limit of each pod, such as 90m or 12h; also the duration that is priced
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, help_heading = PLACE)]
     pub time: Option<Duration>,
@@ -55,6 +45,24 @@ pub struct OptionArgs {
     checkpoint_path: Option<String>,
     #[command(flatten)]
     pub checkpoints: super::checkpoints::CheckpointArgs,
+}
+
+/// Flags that say where pods may run. `muster serve` has them too.
+#[derive(Args)]
+pub struct PlaceArgs {
+    /// Run only in this region, such as us-east-1 or aws/us-east-1; may be repeated
+    #[arg(long, value_name = "REGION", value_delimiter = ',', value_parser = Region::parse, help_heading = PLACE)]
+    region: Vec<Region>,
+    /// Run only where the driver supports this CUDA, such as 12.4
+    #[arg(long, value_name = "VERSION", value_parser = cuda, help_heading = PLACE)]
+    cuda: Option<CudaVersion>,
+    /// Use of spot machines; without a value, require [default: prefer]
+    #[arg(long, value_name = "USE", num_args = 0..=1, default_missing_value = "require")]
+    #[arg(value_parser = ["never", "prefer", "require"], help_heading = PLACE)]
+    pub spot: Option<String>,
+    /// Highest price of all pods together, in USD per hour
+    #[arg(long, value_name = "USD", value_parser = amount, help_heading = PLACE)]
+    max_hourly_cost: Option<String>,
 }
 
 /// Facts from the hub that the manifest depends on. A dry run uses the defaults.
@@ -79,11 +87,7 @@ impl OptionArgs {
     pub async fn ask(&self, api: &Api, gpus: &Gpus) -> Result<HubFacts, Failure> {
         let mut facts = HubFacts::default();
         if gpus.model.is_some() {
-            let response = api.call(&routes::TOP).send().await?;
-            // Submitting a job needs no right to see the fleet.
-            if let Ok(top) = response.answer() {
-                facts.products = top.total.gpus.iter().map(|gpus| gpus.model.clone()).collect();
-            }
+            facts.products = fleet_products(api).await?;
         }
         let path = format!("/api/v1/namespaces/{}", escape(&api.namespace));
         let reply = api.request(Method::GET, &path, None).await?;
@@ -97,42 +101,22 @@ impl OptionArgs {
         };
         let default = namespace["metadata"]["annotations"][CHECKPOINT_PATH].as_str();
         facts.checkpoint_path = default.filter(|path| !path.is_empty()).map(str::to_owned);
-        facts.is_restricted = namespace["metadata"]["labels"][ENFORCE_LABEL] == "restricted";
+        facts.is_restricted = is_restricted(&namespace);
         Ok(facts)
     }
 
     /// Returns the spec of a Placement, which is empty if no flag is set. `rounds` is the number of pods that run one
     /// after another.
     pub fn spec(&self, gpus: &Gpus, rounds: u32, facts: &HubFacts) -> Result<Map<String, Value>, Failure> {
-        let models: Vec<Value> =
-            gpus.products(&facts.products).iter().map(|model| json!({"model": model})).collect();
         let fields = [
             ("datasets", (!self.data.is_empty()).then(|| json!(self.data))),
-            ("gpus", (!models.is_empty()).then(|| json!({"anyOf": models}))),
-            ("clusterSelector", self.cluster_selector()),
-            ("cuda", self.cuda.map(|version| json!(version.to_string()))),
-            ("spot", self.spot.as_deref().map(Value::from)),
-            ("maxHourlyCost", self.max_hourly_cost.as_deref().map(Value::from)),
             ("expectedDuration", self.time.map(|time| duration(time.saturating_mul(rounds)))),
             ("deadline", self.deadline.map(|time| json!(format!("{time:.0}")))),
             ("checkpoint", self.checkpoint(facts)?),
         ];
-        Ok(fields.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect())
-    }
-
-    fn cluster_selector(&self) -> Option<Value> {
-        if self.region.is_empty() {
-            return None;
-        }
-        let one_of = |key: &str, values: &[&str]| json!({"key": key, "operator": "In", "values": values});
-        let names: Vec<&str> = self.region.iter().map(|region| region.name.as_str()).collect();
-        let mut expressions = vec![one_of(REGION_LABEL, &names)];
-        let providers: Option<Vec<&str>> =
-            self.region.iter().map(|region| region.provider.as_deref()).collect();
-        if let Some(providers) = providers {
-            expressions.push(one_of(PROVIDER_LABEL, &providers));
-        }
-        Some(json!({"matchExpressions": expressions}))
+        let mut spec = self.place.spec(&gpus.products(&facts.products));
+        spec.extend(given(fields));
+        Ok(spec)
     }
 
     fn checkpoint(&self, facts: &HubFacts) -> Result<Option<Value>, Failure> {
@@ -151,6 +135,35 @@ impl OptionArgs {
     }
 }
 
+impl PlaceArgs {
+    /// Returns the fields of a Placement that accepts these GPU products, or any if there are none.
+    pub fn spec(&self, products: &BTreeSet<String>) -> Map<String, Value> {
+        let models: Vec<Value> = products.iter().map(|model| json!({"model": model})).collect();
+        given([
+            ("gpus", (!models.is_empty()).then(|| json!({"anyOf": models}))),
+            ("clusterSelector", self.cluster_selector()),
+            ("cuda", self.cuda.map(|version| json!(version.to_string()))),
+            ("spot", self.spot.as_deref().map(Value::from)),
+            ("maxHourlyCost", self.max_hourly_cost.as_deref().map(Value::from)),
+        ])
+    }
+
+    fn cluster_selector(&self) -> Option<Value> {
+        if self.region.is_empty() {
+            return None;
+        }
+        let one_of = |key: &str, values: &[&str]| json!({"key": key, "operator": "In", "values": values});
+        let names: Vec<&str> = self.region.iter().map(|region| region.name.as_str()).collect();
+        let mut expressions = vec![one_of(REGION_LABEL, &names)];
+        let providers: Option<Vec<&str>> =
+            self.region.iter().map(|region| region.provider.as_deref()).collect();
+        if let Some(providers) = providers {
+            expressions.push(one_of(PROVIDER_LABEL, &providers));
+        }
+        Some(json!({"matchExpressions": expressions}))
+    }
+}
+
 impl Region {
     fn parse(text: &str) -> Result<Region, &'static str> {
         let (provider, name) = match text.split_once('/') {
@@ -162,6 +175,21 @@ impl Region {
         }
         Ok(Region { provider: provider.map(str::to_owned), name: name.to_owned() })
     }
+}
+
+/// Returns the GPU products of the members; none if the user may not see the fleet, which submitting does not need.
+pub async fn fleet_products(api: &Api) -> Result<Vec<String>, Failure> {
+    let top = api.call(&routes::TOP).send().await?.answer();
+    Ok(top.iter().flat_map(|top| &top.total.gpus).map(|gpus| gpus.model.clone()).collect())
+}
+
+/// Whether a Namespace enforces the Pod Security level `restricted`.
+pub fn is_restricted(namespace: &Value) -> bool {
+    namespace["metadata"]["labels"][ENFORCE_LABEL] == "restricted"
+}
+
+fn given<const N: usize>(fields: [(&str, Option<Value>); N]) -> Map<String, Value> {
+    fields.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
 }
 
 fn duration(duration: Duration) -> Value {

@@ -1,12 +1,13 @@
 //! The gateways' last reports, which only the leader has, and the autoscaler that they drive.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use muster_api::gateway::ServiceLoad;
 use muster_core::State;
-use muster_model::{Command, Key, Kind, TimeMs, kinds};
+use muster_model::{Command, FleetUse, Key, Kind, TimeMs, kinds};
 use muster_reconcile::{Autoscaler, Demand};
+use muster_views::services::Selection;
 
 /// The age from which a report counts as missing.
 const REPORT_AGE_MAX: Duration = Duration::from_secs(4);
@@ -21,12 +22,21 @@ pub struct TrafficBoard {
 struct Report {
     at: Instant,
     services: BTreeMap<String, ServiceLoad>,
+    /// The Services that have had a request since the gateway's report before.
+    used: BTreeSet<String>,
 }
 
 impl TrafficBoard {
     pub fn put(&mut self, gateway: &str, services: BTreeMap<String, ServiceLoad>) {
         self.reports.retain(|_, report| report.is_current());
-        self.reports.insert(gateway.to_owned(), Report { at: Instant::now(), services });
+        let before = self.reports.get(gateway);
+        let is_used = |id: &str, load: &ServiceLoad| {
+            let answered =
+                before.map(|report| report.services.get(id).map_or(0, |load| load.traffic.requests));
+            load.traffic.in_flight > 0 || answered.is_some_and(|answered| answered != load.traffic.requests)
+        };
+        let used = services.iter().filter(|(id, load)| is_used(id, load)).map(|(id, _)| id.clone()).collect();
+        self.reports.insert(gateway.to_owned(), Report { at: Instant::now(), services, used });
     }
 
     /// Adds up the load of a Service at all gateways.
@@ -53,22 +63,43 @@ impl TrafficBoard {
     }
 
     /// Steps the autoscaler, and returns its writes.
-    pub fn scale(&mut self, state: &State, now: TimeMs) -> Vec<Command> {
-        let mut demand = Demand { is_complete: self.silent(state).is_empty(), ..Demand::default() };
+    pub fn scale(
+        &mut self,
+        state: &State,
+        selections: &[Selection],
+        gpus: FleetUse,
+        now: TimeMs,
+    ) -> Vec<Command> {
+        let mut demand = Demand { is_complete: self.silent(state).is_empty(), gpus, ..Demand::default() };
         for (service, load) in self.current().flat_map(|report| &report.services) {
             let (namespace, _) = service.split_once('/').unwrap_or_default();
             for (replica, in_flight) in &load.replicas {
-                let pod = state.get(&Key::new(kinds::POD, namespace, replica));
-                if let Some(serving) = pod.and_then(|pod| pod.serving()) {
-                    add(
-                        &mut demand.in_flight,
-                        Key::new(kinds::DEPLOYMENT, namespace, &serving.deployment),
-                        *in_flight,
-                    );
-                }
+                let key = Key::new(kinds::POD, namespace, replica);
+                let Some(serving) = state.get(&key).and_then(|pod| pod.serving()) else { continue };
+                add(
+                    &mut demand.in_flight,
+                    Key::new(kinds::DEPLOYMENT, namespace, &serving.deployment),
+                    *in_flight,
+                );
+                add(&mut demand.of_replicas, key, *in_flight);
+            }
+        }
+        for selection in selections.iter().filter(|selection| self.is_used(&selection.route.id)) {
+            let load = self.load(&selection.route.id);
+            let waiting = load
+                .replicas
+                .values()
+                .fold(load.traffic.in_flight, |rest, placed| rest.saturating_sub(*placed));
+            for sleeper in &selection.sleepers {
+                add(&mut demand.in_flight, sleeper.clone(), waiting);
+                demand.used.insert(sleeper.clone());
             }
         }
         self.autoscaler.step(state, &demand, now)
+    }
+
+    fn is_used(&self, service: &str) -> bool {
+        self.current().any(|report| report.used.contains(service))
     }
 
     fn current(&self) -> impl Iterator<Item = &Report> {

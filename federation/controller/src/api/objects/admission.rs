@@ -3,7 +3,7 @@
 use muster_admission::{Accepted, Author, Effects, PolicySet, Refusal, User, Verdict, Write};
 use muster_core::State;
 use muster_kubeapi::access::{Action, POLICY_KINDS};
-use muster_kubeapi::kinds::{StoredKind, Warning, render};
+use muster_kubeapi::kinds::{StoredKind, Warning, inference_service, render};
 use muster_kubeapi::resource::Resource;
 use muster_kubeapi::status::Status;
 use muster_model::{Command, Key, Kind, Put, Uid, kinds};
@@ -151,6 +151,10 @@ async fn check_rights(
     }
     if put.key.is(kinds::PIPELINE_RUN) || put.key.is(kinds::PIPELINE_SCHEDULE) {
         Box::pin(pipeline_rights::check(call, action, resource, &put.key, render::tree(&body()))).await?;
+    } else if put.key.is(kinds::INFERENCE_SERVICE) {
+        // A model's fields are those of a container only once they are laid over its runtime.
+        let pod = inference_service::replica(&render::tree(&body()), None);
+        Box::pin(secret_use::check_owner(call, action, &format!(r#""spec":{}"#, pod["spec"]))).await?;
     } else if resource.quirks.child_jobs.is_some() {
         Box::pin(secret_use::check_owner(call, action, &body())).await?;
     } else if put.key.work().is_some() || resource.quirks.has_pod_templates {

@@ -1,14 +1,11 @@
-//! The two routes of gateways: their reports, and their questions about callers (decision 0122).
+//! Takes the reports of gateways, and answers with their routes (decision 0122).
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use muster_api::gateway::{
-    Caller, CallerReview, CallerVerdict, CallerVerdicts, GatewayReport, GatewaySpec, RouteTable,
-};
+use muster_api::gateway::{GatewayReport, GatewaySpec, RouteTable};
 use muster_api::routes;
 use muster_core::State;
-use muster_kubeapi::access::{AUDIENCES, Action};
 use muster_kubeapi::kinds::render;
 use muster_kubeapi::status::{Reason, Status};
 use muster_kubeapi::validate::names;
@@ -17,7 +14,6 @@ use muster_views::services::SERVICE;
 use serde_json::json;
 
 use super::service_routes;
-use crate::api::access::{authn, authz};
 use crate::api::http::call::{Call, check_level, parsed};
 use crate::api::http::proxy_out;
 use crate::api::http::respond::{self, Answered};
@@ -48,51 +44,15 @@ pub async fn report(call: &Call, name: &str, body: &Bytes) -> Answered {
     let awaited = selections.iter_mut().filter(|selection| is_awaited(&selection.route.id)).collect();
     service_routes::explain(call, awaited).await;
     call.api.traffic.lock().put(name, report.services);
-    let writes = call.api.traffic.lock().scale(&state, now());
+    let writes = call.api.traffic.lock().scale(&state, &selections, call.api.hub.gpu_use(), now());
     // The next report repeats a write that fails.
     futures::future::join_all(writes.into_iter().map(|write| call.api.hub.propose(write))).await;
     let table = RouteTable {
         authorities: call.api.certificates.trusted().iter().map(|der| BASE64_STANDARD.encode(der)).collect(),
         services: selections.into_iter().map(|selection| selection.route).collect(),
+        knows_models: state.feature_level() >= level::LANGUAGE_MODELS,
     };
     respond::answer(&routes::REPORT_GATEWAY, &table)
-}
-
-/// Answers which callers have the right to their Services.
-///
-/// # Errors
-/// 400, 503 without a leader.
-pub async fn review(call: &Call, body: &Bytes) -> Answered {
-    let CallerReview { callers } = parsed(body)?;
-    if callers.len() > CallerReview::CALLERS_MAX {
-        return Err(Status::bad_request(format!(
-            "callers: at most {}; send several reviews",
-            CallerReview::CALLERS_MAX
-        )));
-    }
-    let state = call.newest().await?;
-    let mut verdicts = Vec::new();
-    for caller in &callers {
-        verdicts.push(match admit(call, &state, caller).await {
-            Ok(()) => CallerVerdict { code: 200, message: String::new() },
-            Err(status) => CallerVerdict { code: status.code, message: status.message },
-        });
-    }
-    respond::answer(&routes::REVIEW_CALLERS, &CallerVerdicts { verdicts })
-}
-
-async fn admit(call: &Call, state: &State, caller: &Caller) -> Result<(), Status> {
-    let api = &call.api;
-    let login = authn::by_token(api, state, &caller.token, &AUDIENCES).await;
-    let identity = login.map_err(authn::LoginError::status)?.identity;
-    let (namespace, name) = caller.service.split_once('/').unwrap_or_default();
-    let mut action = Action::new("create", SERVICE).within(namespace).named(name);
-    action.subresource = "proxy".to_owned();
-    if authz::basis(api, state, &identity, &action).is_some() {
-        return Ok(());
-    }
-    api.denials.deny(&Principal::new(identity.name.as_str()), &action);
-    Err(action.forbidden(&authz::missing(api, &identity, &action)))
 }
 
 /// Returns the write of the Gateway, unless it is stored as reported.

@@ -26,7 +26,7 @@ use muster_consensus::ReplicaId;
 use muster_core::{ChainHead, State};
 use muster_kubeapi::status::Status;
 
-pub use self::cost::{cost, cost_report};
+pub use self::cost::{cost, cost_report, period, shown_namespaces};
 use crate::api::http::call::{Call, read_body};
 use crate::api::http::respond::{self, Answered};
 use crate::api::http::{proxy_out, query, refusal};

@@ -11,6 +11,7 @@ pub mod estimates;
 pub mod event_history;
 pub mod files;
 pub mod fleet;
+mod gateway_callers;
 pub mod gateways;
 pub mod gpu_use;
 pub mod history;
@@ -33,6 +34,7 @@ pub mod replicas;
 pub mod sealing;
 pub mod service_routes;
 pub mod terraform;
+mod tokens;
 pub mod upgrades;
 pub mod verbs;
 

@@ -28,7 +28,7 @@ pub fn of(verb: &Verb) -> Need {
         Verb::Console(verb) => return console::need(verb),
         Verb::Session(verb) => return sessions::need(verb),
         Verb::JobCounts => return Need::Login(Action::new("list", JOB)),
-        Verb::Cost => return Need::Filtered(Action::new("cost", JOB)),
+        Verb::Cost | Verb::Tokens => return Need::Filtered(Action::new("cost", JOB)),
         Verb::Events => return Need::Filtered(Action::new("list", EVENT)),
         Verb::Audit => return Need::Filtered(Action::new("audit", JOB)),
         Verb::Replicas
@@ -65,10 +65,14 @@ pub fn of(verb: &Verb) -> Need {
         Verb::DeclareJobLost(..) => Action::new("declare-lost", CLUSTER),
         Verb::BurstWhy(name) => Action::new("get", BURST_POOL).named(name),
         Verb::BurstDestroy(name) | Verb::BurstResume(name) => Action::new("burst", BURST_POOL).named(name),
-        Verb::GatewayReport(name) | Verb::GatewayCallers(name) => Action::new("serve", GATEWAY).named(name),
+        Verb::GatewayReport(name) | Verb::GatewayCallers(name) | Verb::GatewayTokens(name) => {
+            Action::new("serve", GATEWAY).named(name)
+        }
         Verb::PriceReview => Action::new("update", PRICE_BOOK),
         Verb::AuditVerify | Verb::AuditCheck => Action::new("audit", "*.*"),
         Verb::Chaos(verb) => of_chaos(verb),
+        // A key can do less than the credential that asks for it.
+        Verb::Users(UserVerb::Key) => return Need::Login(of_users(&UserVerb::Key)),
         Verb::Users(verb) => of_users(verb),
         Verb::FinishUpgrade | Verb::Sealing(_) | Verb::Segments(_) | Verb::Segment(..) => {
             Action::everything()
@@ -93,7 +97,7 @@ fn of_chaos(verb: &ChaosVerb) -> Action {
 
 fn of_users(verb: &UserVerb) -> Action {
     match verb {
-        UserVerb::Issue => Action::new("create", CREDENTIAL),
+        UserVerb::Issue | UserVerb::Key => Action::new("create", CREDENTIAL),
         UserVerb::List => Action::new("list", CREDENTIAL),
         UserVerb::Revoke(id) => Action::new("delete", CREDENTIAL).named(id),
         UserVerb::Renew => Action::new("renew", CREDENTIAL),

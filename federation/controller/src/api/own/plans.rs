@@ -11,7 +11,8 @@ use muster_api::{Verbatim, routes};
 use muster_core::State;
 use muster_forecast::estimate::Submission;
 use muster_kubeapi::access::Action;
-use muster_kubeapi::kinds::StoredKind;
+use muster_kubeapi::kinds::inference_service::{self, Storage};
+use muster_kubeapi::kinds::{StoredKind, render};
 use muster_kubeapi::status::Status;
 use muster_kubeapi::validate::{FieldValidation, decode, identity, names};
 use muster_kubeapi::{document, negotiate};
@@ -51,8 +52,12 @@ pub async fn review(call: &Call, namespace: &str, body: &Bytes) -> Answered {
     let viewer = viewer(call, namespace);
     let mut chained = PlannedChain::new(call.api.hub.stale());
     for (index, job) in jobs.into_iter().enumerate() {
-        let kind = job["kind"].as_str().and_then(work_kind).unwrap_or(kinds::JOB);
-        let allowed = Box::pin(admit(call, namespace, kind, job, index)).await?;
+        let kind = job["kind"].as_str().and_then(planned_kind).unwrap_or(kinds::JOB);
+        let mut allowed = Box::pin(admit(call, namespace, kind, job, index)).await?;
+        if let Some(replica) = replica_of(&call.api.hub.stale(), &allowed.put) {
+            warnings.append(&mut allowed.violations);
+            allowed.put = Box::pin(admit(call, namespace, kinds::POD, replica, index)).await?.put;
+        }
         warnings.extend(allowed.violations);
         let document = allowed.put.document.clone();
         let (key, spec) = resolved(&call.api.hub.stale(), allowed.put.clone())?;
@@ -122,9 +127,9 @@ async fn explained(call: &Call, query: JobQuery, viewer: &Viewer) -> Result<Expl
     call.api.leader.explain(query, viewer).await.ok_or_else(changed)
 }
 
-/// Lists the work kinds, for messages.
+/// Lists the kinds that can be planned, for messages.
 fn work_kinds() -> String {
-    kinds::WORK.map(|(.., kind)| kind).join(", ")
+    Vec::from_iter(planned_kinds().map(|(_, word)| word)).join(", ")
 }
 
 fn jobs_of(value: Value) -> Result<(Vec<Value>, Vec<String>), Status> {
@@ -137,7 +142,7 @@ fn jobs_of(value: Value) -> Result<(Vec<Value>, Vec<String>), Status> {
         value => vec![value],
     };
     let (jobs, others): (Vec<Value>, Vec<Value>) =
-        items.into_iter().partition(|item| work_kind(&kind(item)).is_some());
+        items.into_iter().partition(|item| planned_kind(&kind(item)).is_some());
     if jobs.is_empty() {
         let missing =
             format!("the body holds nothing of kind {}; give one, or a List with some", work_kinds());
@@ -149,9 +154,36 @@ fn jobs_of(value: Value) -> Result<(Vec<Value>, Vec<String>), Status> {
     Ok((jobs, others.iter().map(kind).collect()))
 }
 
-/// Maps an object's `kind` to the model's work kind.
-fn work_kind(word: &str) -> Option<&'static str> {
-    kinds::WORK.iter().find(|(.., kind)| *kind == word).map(|(kind, ..)| *kind)
+/// Maps an object's `kind` to the model's kind, if it can be planned.
+fn planned_kind(word: &str) -> Option<&'static str> {
+    planned_kinds().find(|(_, kind)| *kind == word).map(|(kind, _)| kind)
+}
+
+fn planned_kinds() -> impl Iterator<Item = (&'static str, &'static str)> {
+    let servers = [(kinds::DEPLOYMENT, "Deployment"), (kinds::INFERENCE_SERVICE, "InferenceService")];
+    kinds::WORK.into_iter().map(|(kind, _, word)| (kind, word)).chain(servers)
+}
+
+/// Returns one replica of a Deployment or an InferenceService, under its owner's name; `None` for a job.
+fn replica_of(state: &State, put: &Put) -> Option<Value> {
+    let kind = StoredKind::of(&put.key.kind)?;
+    let child_jobs = kind.resource.quirks.child_jobs?;
+    let name = &*put.key.name;
+    let uid = random_uid().to_string();
+    let mut owner = render::tree(&put.document.body_text(name, &uid));
+    owner["metadata"] = render::tree(&put.document.metadata_text(name, &uid));
+    owner["metadata"]["name"] = name.into();
+    owner["metadata"]["uid"] = uid.into();
+    let mut pod = match inference_service::storage(&owner) {
+        // A version that is not registered yet has no size to price.
+        Some(Storage::Model(used)) => {
+            inference_service::replica(&owner, state.pinned(&put.key.namespace, &used).ok().as_ref())
+        }
+        _ => child_jobs(&owner).pop()?.manifest,
+    };
+    pod["metadata"]["name"] = name.into();
+    pod["metadata"].as_object_mut()?.retain(|_, value| !value.is_null());
+    Some(pod)
 }
 
 /// Admits a job like the dry run of its create. `index` is its position in the body.

@@ -24,7 +24,7 @@ pub fn select<'a>(state: &State, all: impl Iterator<Item = &'a Arc<Object>>) -> 
 /// Adds the planner's reason to the first Services that wait for the place of a replica.
 pub async fn explain(call: &Call, selections: Vec<&mut Selection>) {
     let mut asked = 0;
-    for Selection { key, route, pods } in selections {
+    for Selection { key, route, pods, .. } in selections {
         let Some(pod) = pods.first().map(|pod| &pod.object) else { continue };
         let is_queued = pod.job().is_some_and(|job| job.phase == JobPhase::Queued);
         if !is_queued || !route.replicas.is_empty() || asked == EXPLAINED_MAX {

@@ -24,8 +24,8 @@ use super::pipelines::{self, PipelineVerb};
 use super::replica_set::{self, SetVerb};
 use super::replicas::{all_replicas, own_replica};
 use super::{
-    audit, backups, burst, datasets, declare_lost, event_history, fleet, gateways, history, kubeflow,
-    member_tasks, plans, queues, sealing, upgrades,
+    audit, backups, burst, datasets, declare_lost, event_history, fleet, gateway_callers, gateways, history,
+    kubeflow, member_tasks, plans, queues, sealing, tokens, upgrades,
 };
 use crate::api::http::call::{Call, parsed};
 use crate::api::http::respond::{self, Answered};
@@ -106,6 +106,10 @@ pub enum Verb {
     GatewayReport(String),
     /// Check a gateway's callers.
     GatewayCallers(String),
+    /// Take a gateway's counts of tokens.
+    GatewayTokens(String),
+    /// Report the tokens of language models.
+    Tokens,
     /// List waiting jobs.
     Queue,
     /// List quota trees.
@@ -192,6 +196,8 @@ pub fn route(method: &Method, path: &str) -> Option<Result<Verb, Status>> {
         ["muster", "v1", "top"] => (Verb::Top, Method::GET),
         ["muster", "v1", "job-counts"] => (Verb::JobCounts, Method::GET),
         ["muster", "v1", "prices", "review"] => (Verb::PriceReview, Method::POST),
+        ["muster", "v1", "gateways", name, "tokens"] => (Verb::GatewayTokens(own(name)), Method::POST),
+        ["muster", "v1", "tokens"] => (Verb::Tokens, Method::GET),
         ["muster", "v1", "cost"] => (Verb::Cost, Method::GET),
         ["muster", "v1", "past"] => (Verb::Past, Method::GET),
         ["muster", "v1", "events"] => (Verb::Events, Method::GET),
@@ -273,7 +279,9 @@ pub async fn answer(call: &Call, verb: Verb, body: Bytes) -> Answered {
         Verb::DeclareLost(name) => declare_lost::declare_member(call, MemberName::new(name)).await,
         Verb::DeclareJobLost(namespace, name) => declare_lost::declare_job(call, &namespace, &name).await,
         Verb::GatewayReport(name) => Box::pin(gateways::report(call, &name, &body)).await,
-        Verb::GatewayCallers(_) => Box::pin(gateways::review(call, &body)).await,
+        Verb::GatewayCallers(_) => Box::pin(gateway_callers::review(call, &body)).await,
+        Verb::GatewayTokens(name) => Box::pin(tokens::count(call, &name, &body)).await,
+        Verb::Tokens => Box::pin(tokens::report(call)).await,
         Verb::Queue => fleet::queue(call).await,
         Verb::Quotas => queues::trees(call).await,
         Verb::Top => fleet::top(call).await,

@@ -28,7 +28,7 @@ use muster_kubeapi::kinds::render;
 use muster_kubeapi::status::{Reason, Status};
 use muster_model::{Command, Document, Key, Kind, Object, PutMode, TimeMs, kinds, level};
 
-use super::issue;
+use super::{issue, keys};
 use crate::api::access::{authn, authz, impersonation, last_admin};
 use crate::api::http::call::{Call, check_level, parsed};
 use crate::api::http::respond::{self, Answered};
@@ -44,6 +44,7 @@ const NO_PROVIDER: &str = "no OIDC provider is set; `muster auth oidc set` sets 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UserVerb {
     Issue,
+    Key,
     List,
     Revoke(String),
     Disable,
@@ -60,6 +61,7 @@ pub fn route(method: &Method, parts: &[&str]) -> Option<(UserVerb, Method)> {
         (["credentials"], &Method::GET) => (UserVerb::List, Method::GET),
         (["credentials"], _) => (UserVerb::Issue, Method::POST),
         (["credentials", id], _) => (UserVerb::Revoke((*id).to_owned()), Method::DELETE),
+        (["modelkeys"], _) => (UserVerb::Key, Method::POST),
         (["users", "disable"], _) => (UserVerb::Disable, Method::POST),
         (["users", "enable"], _) => (UserVerb::Enable, Method::POST),
         (["kubeconfig"], _) => (UserVerb::Renew, Method::POST),
@@ -77,6 +79,9 @@ pub fn route(method: &Method, parts: &[&str]) -> Option<(UserVerb, Method)> {
 pub async fn answer(call: &Call, verb: UserVerb, body: &[u8]) -> Answered {
     match verb {
         UserVerb::Issue => respond::answer(&routes::ISSUE_CREDENTIAL, &create(call, parsed(body)?).await?),
+        UserVerb::Key => {
+            respond::answer(&routes::ISSUE_KEY, &Box::pin(keys::create(call, &parsed(body)?)).await?)
+        }
         UserVerb::Renew => {
             let request = decoded(&parsed::<RenewRequest>(body)?.request)?;
             respond::answer(&routes::RENEW_CERTIFICATE, &renew(call, &request).await?)

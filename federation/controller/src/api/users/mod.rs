@@ -2,6 +2,7 @@
 
 pub mod endpoints;
 mod issue;
+mod keys;
 pub mod sessions;
 pub mod signing_requests;
 pub mod token_requests;

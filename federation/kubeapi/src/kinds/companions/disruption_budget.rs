@@ -32,11 +32,16 @@ pub(crate) static KIND: StoredKind = StoredKind {
             NAME,
             text("Min Available", "Pods that must stay available."),
             text("Max Unavailable", "Pods that may be unavailable."),
+            text("Allowed Disruptions", "Serving replicas that may be stopped now."),
             AGE,
         ],
         schema: "io.k8s.api.policy.v1.PodDisruptionBudget",
         validate,
-        quirks: Quirks { pod_selector: |spec| spec.get("selector").cloned(), ..Quirks::NONE },
+        quirks: Quirks {
+            stores_status: true,
+            pod_selector: |spec| spec.get("selector").cloned(),
+            ..Quirks::NONE
+        },
         ..NAMESPACED
     })
 };
@@ -67,5 +72,9 @@ fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
         Value::Number(number) => json!(number.to_string()),
         percent => percent.clone(),
     });
-    vec![json!(&*object.key.name), least, most, rows.age(object)]
+    // The pods of jobs are counted by their clusters.
+    let counts_replicas = body["status"]["expectedPods"].as_u64() > Some(0);
+    let allowed =
+        if counts_replicas { body["status"]["disruptionsAllowed"].to_string() } else { "N/A".to_owned() };
+    vec![json!(&*object.key.name), least, most, json!(allowed), rows.age(object)]
 }

@@ -1,5 +1,6 @@
 //! The kinds that travel with a job to its member.
 
+pub(super) mod bucket_secret;
 mod clusters_only;
 pub(super) mod config_map;
 pub(super) mod disruption_budget;

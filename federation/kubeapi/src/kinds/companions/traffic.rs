@@ -12,9 +12,12 @@ use crate::kinds::stored::render;
 
 const PUBLIC: &str = "muster.sh/public";
 const WEIGHTS: &str = "muster.sh/weights";
+const TIMEOUT: &str = "muster.sh/timeout";
+const OPENAI: &str = "muster.sh/openai";
 const MIN_REPLICAS: &str = "muster.sh/min-replicas";
 const MAX_REPLICAS: &str = "muster.sh/max-replicas";
 const TARGET_REQUESTS: &str = "muster.sh/target-requests";
+const TARGET_GPU: &str = "muster.sh/target-gpu-percent";
 const SCALE_DOWN_DELAY: &str = "muster.sh/scale-down-delay";
 
 /// The most replicas of a Deployment. Its reconciler reads all of them for each change.
@@ -29,17 +32,23 @@ pub struct Exposure {
     pub is_public: bool,
     /// The shares of the traffic, by Deployment.
     pub weights: BTreeMap<String, u32>,
+    /// The limit on the time until an answer begins.
+    pub timeout: Option<DurationMs>,
+    /// Whether OpenAI's API offers it under its name.
+    pub is_model: bool,
 }
 
-/// The limits within which a Deployment follows its requests.
+/// The limits within which a Deployment follows its load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Autoscaling {
-    /// At least 1.
+    /// With 0, the first request starts a replica.
     pub min: u32,
-    /// At least `min`.
+    /// At least `min`, and at least 1.
     pub max: u32,
-    /// The wanted requests in flight per replica; at least 1.
+    /// The wanted load of a replica; at least 1.
     pub target: u32,
+    /// Whether the load is the percentage of GPU activity. Otherwise it is the requests in flight.
+    pub follows_gpus: bool,
     /// The time for which fewer replicas must have been enough before any is removed.
     pub down_delay: DurationMs,
 }
@@ -52,15 +61,18 @@ impl Exposure {
 
     pub(super) fn read(service: &Value) -> Result<Exposure, FieldError> {
         let root = At::root(service, "");
-        let public = root.metadata("annotations", PUBLIC);
-        if !["", "true", "false"].contains(&public.text()) {
-            return Err(public.invalid(r#"must be "true" or "false""#));
+        let is_public = switch(&root.metadata("annotations", PUBLIC))?.unwrap_or(false);
+        let is_model = switch(&root.metadata("annotations", OPENAI))?.unwrap_or(true);
+        let limit = root.metadata("annotations", TIMEOUT);
+        let timeout = duration(&limit)?;
+        if timeout.is_some_and(|timeout| timeout < DurationMs::from_secs(1)) {
+            return Err(limit.invalid("must be at least 1s"));
         }
         let given = root.metadata("annotations", WEIGHTS);
         let rule = r#"must map Deployments to whole numbers, such as {"stable": 90, "canary": 10}"#;
         let weights =
             serde_json::from_str(given.some_text().unwrap_or("{}")).map_err(|_| given.invalid(rule))?;
-        Ok(Exposure { is_public: public.text() == "true", weights })
+        Ok(Exposure { is_public, weights, timeout, is_model })
     }
 }
 
@@ -80,22 +92,30 @@ impl Autoscaling {
         if !annotation(MIN_REPLICAS).is_set() && !annotation(MAX_REPLICAS).is_set() {
             return Ok(None);
         }
-        let min = at_least(1, &annotation(MIN_REPLICAS))?;
-        let max = at_least(min, &annotation(MAX_REPLICAS))?;
+        let min = at_least(0, &annotation(MIN_REPLICAS))?;
+        let max = at_least(min.max(1), &annotation(MAX_REPLICAS))?;
         if max > REPLICAS_MAX {
             return Err(annotation(MAX_REPLICAS).invalid(format!("must be at most {REPLICAS_MAX}")));
         }
-        let target = annotation(TARGET_REQUESTS);
-        let target = if target.is_set() { at_least(1, &target)? } else { TARGET_DEFAULT };
-        let delay = annotation(SCALE_DOWN_DELAY);
-        let down_delay = match delay.some_text() {
-            Some(text) => {
-                parse_duration(text).map_err(|_| delay.invalid("must be a duration, such as 5m"))?
-            }
-            None => DELAY_DEFAULT,
-        };
-        Ok(Some(Autoscaling { min, max, target, down_delay }))
+        let follows_gpus = annotation(TARGET_GPU).is_set();
+        let given = annotation(if follows_gpus { TARGET_GPU } else { TARGET_REQUESTS });
+        let target = if given.is_set() { at_least(1, &given)? } else { TARGET_DEFAULT };
+        if follows_gpus && (target >= 100 || annotation(TARGET_REQUESTS).is_set()) {
+            return Err(
+                given.invalid(format!("must be below 100, and cannot be combined with {TARGET_REQUESTS}"))
+            );
+        }
+        let down_delay = duration(&annotation(SCALE_DOWN_DELAY))?.unwrap_or(DELAY_DEFAULT);
+        Ok(Some(Autoscaling { min, max, target, follows_gpus, down_delay }))
     }
+}
+
+fn switch(at: &At<'_>) -> Result<Option<bool>, FieldError> {
+    at.some_text().map(str::parse).transpose().map_err(|_| at.invalid(r#"must be "true" or "false""#))
+}
+
+fn duration(at: &At<'_>) -> Result<Option<DurationMs>, FieldError> {
+    at.some_text().map(parse_duration).transpose().map_err(|_| at.invalid("must be a duration, such as 5m"))
 }
 
 fn at_least(least: u32, at: &At<'_>) -> Result<u32, FieldError> {
@@ -118,7 +138,9 @@ mod tests {
     #[test]
     fn a_wrong_limit_of_autoscaling_is_named() {
         for (annotations, wrong) in [
-            (json!({MIN_REPLICAS: "0", MAX_REPLICAS: "2"}), MIN_REPLICAS),
+            (json!({MIN_REPLICAS: "-1", MAX_REPLICAS: "2"}), MIN_REPLICAS),
+            (json!({MIN_REPLICAS: "0", MAX_REPLICAS: "0"}), MAX_REPLICAS),
+            (json!({MIN_REPLICAS: "0", MAX_REPLICAS: "2", TARGET_GPU: "100"}), TARGET_GPU),
             (json!({MIN_REPLICAS: "3", MAX_REPLICAS: "2"}), MAX_REPLICAS),
             (json!({MIN_REPLICAS: "1"}), MAX_REPLICAS),
             (json!({MIN_REPLICAS: "1", MAX_REPLICAS: "2", TARGET_REQUESTS: "0"}), TARGET_REQUESTS),

@@ -1,13 +1,20 @@
-//! `serving.kserve.io/v1beta1 InferenceService`: a predictor with its own containers and a model at `/mnt/models`.
-//! `muster-reconcile` plays the part of KServe's controller (decision 0120).
+//! `serving.kserve.io/v1beta1 InferenceService`: a model at `/mnt/models`, and the server of a runtime or its own
+//! containers. `muster-reconcile` plays the part of KServe's controller (decisions 0120 and 0135).
 
+mod bundled;
+mod merge;
+mod model;
 mod predictor;
+pub mod runtime;
+mod settings;
 mod show;
 mod validate;
 
+pub use model::{SECRET_ANNOTATION, Storage, storage};
 use muster_model::{Spec, kinds};
-pub use predictor::{SECRET_ANNOTATION, SERVICE_LABEL, Storage, pod_template, storage};
+pub use predictor::{PORT_NAME, SERVICE_LABEL, front_port, pod_template, replica};
 use serde_json::{Value, json};
+pub use settings::{Settings, needs_language_models};
 
 use crate::kinds::fields::at::set_default;
 use crate::kinds::stored::kind::{Reading, StoredKind};
@@ -32,8 +39,10 @@ pub static KIND: StoredKind = StoredKind {
         quirks: Quirks {
             stores_status: true,
             has_pod_templates: true,
+            warn: validate::warn,
+            strict_rules: validate::strict_rules,
             child_jobs: Some(|service| {
-                vec![ChildJob { kind: kinds::POD, field: None, manifest: predictor::replica(service) }]
+                vec![ChildJob { kind: kinds::POD, field: None, manifest: replica(service, None) }]
             }),
             ..Quirks::NONE
         },

@@ -3,7 +3,7 @@
 use crate::kinds::fields::at::At;
 
 /// Labels of groups and their pods, named as in the upstream controller.
-pub(crate) const SET_NAME: &str = "leaderworkerset.sigs.k8s.io/name";
+pub const SET_NAME: &str = "leaderworkerset.sigs.k8s.io/name";
 
 pub(crate) const GROUP_INDEX: &str = "leaderworkerset.sigs.k8s.io/group-index";
 

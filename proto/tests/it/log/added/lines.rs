@@ -88,6 +88,7 @@ pub const LINES: &[(&str, u32)] = &[
     ("ApartRule.topology_key = 1 string", level::REPLICAS_APART),
     ("ApartRule.max_skew = 2 optional uint32", level::REPLICAS_APART),
     ("ApartRule.group = 3 string", level::REPLICAS_APART),
+    ("Serving.links_ports = 4 bool", level::LANGUAGE_MODELS),
     ("Impact.deployment = 21 optional string", level::REPLICA_SUCCESSORS),
     ("JobRules.chain = 470 Chain", level::DEPENDENCIES),
     ("Chain.after = 1 repeated Dependency", level::DEPENDENCIES),

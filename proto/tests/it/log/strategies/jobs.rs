@@ -143,6 +143,7 @@ fn serving() -> Of<Serving> {
     each!(Serving {
         deployment: text(),
         apart: vec(rule, 0..2).prop_map(Added),
+        links_ports: any::<bool>().prop_map(Added),
         spot: option::of(one_of![SpotUse::Never, SpotUse::Require])
     })
 }

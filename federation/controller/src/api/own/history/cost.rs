@@ -116,7 +116,7 @@ fn grouping(field: &str, text: &str, zone: &TimeZone) -> Result<By, Status> {
 }
 
 /// Returns the start and the exclusive end of the queried period.
-fn period(query: &cost::CostQuery) -> Result<(TimeMs, TimeMs), Status> {
+pub fn period(query: &cost::CostQuery) -> Result<(TimeMs, TimeMs), Status> {
     let since = query::time("since", query.since.as_deref())?.unwrap_or_default();
     let until = query::time("until", query.until.as_deref())?.unwrap_or(TimeMs(u64::MAX));
     if until <= since {
@@ -126,7 +126,7 @@ fn period(query: &cost::CostQuery) -> Result<(TimeMs, TimeMs), Status> {
 }
 
 /// Returns the test for the namespaces of a report. The overhead of pools has none, so it needs the right in all of them.
-fn shown_namespaces(call: &Call, only: Option<String>) -> Result<impl Fn(&str) -> bool + use<>, Status> {
+pub fn shown_namespaces(call: &Call, only: Option<String>) -> Result<impl Fn(&str) -> bool + use<>, Status> {
     let visible = authz::grants(call).visibility("cost");
     // An empty report would say that the namespace has spent nothing.
     if let Some(namespace) = &only

@@ -77,7 +77,16 @@ fn serving(pod: &At<'_>) -> Option<Serving> {
     pod.down(&["metadata", "ownerReferences"]).items().find(|owner| owner.value["kind"] == "ReplicaSet")?;
     let capacity = pod.metadata("labels", CAPACITY_LABEL).text();
     let spot = CAPACITIES.into_iter().find(|(word, _)| *word == capacity).map(|(_, spot)| spot);
-    Some(Serving { deployment: deployment.into(), spot, apart: Added(apart_rules(pod)) })
+    let links_ports =
+        Added(pod.down(&["spec", "containers"]).items().any(|container| links_ports(&container)));
+    Some(Serving { deployment: deployment.into(), spot, apart: Added(apart_rules(pod)), links_ports })
+}
+
+fn links_ports(container: &At<'_>) -> bool {
+    container
+        .field("env")
+        .items()
+        .any(|variable| variable.field("name").text().starts_with(Serving::PORT_VARIABLE))
 }
 
 /// Reads the required rules that select the pod itself, and so its siblings. The cluster's scheduler judges all others.

@@ -4,8 +4,8 @@ use muster_model::Object;
 use serde_json::{Map, Value, json};
 
 use crate::kinds::fields::at::{At, object_in, objects_in, set_default};
-use crate::kinds::stored::job_files;
-use crate::kinds::stored::select::annotation;
+use crate::kinds::stored::select::{annotation, labels};
+use crate::kinds::stored::{job_files, render};
 use crate::kinds::work::as_job_set::{AsJobSet, Group, from_label};
 use crate::kinds::work::group_labels::{GROUP_INDEX, SET_NAME, WORKER_INDEX};
 
@@ -25,6 +25,19 @@ const FIELDS: &[(&str, &str)] = &[("spec.replicatedJobs", "spec.leaderWorkerTemp
 /// Whether this is a surge group, which exists only during an update.
 pub fn is_extra(group: &Object) -> bool {
     annotation(group, EXTRA).is_some()
+}
+
+/// Returns the template of a group's leader, with the labels that its pod gets; `None` for any other JobSet.
+pub fn leader_of(group: &Object) -> Option<Value> {
+    group.meta.owners.iter().find(|owner| &*owner.kind == "LeaderWorkerSet")?;
+    let mut template =
+        render::body(group).pointer_mut("/spec/replicatedJobs/0/template/spec/template")?.take();
+    let of_group = labels(group);
+    for name in [SET_NAME, GROUP_INDEX] {
+        template["metadata"]["labels"][name] = json!(of_group.get(name)?);
+    }
+    template["metadata"]["labels"][WORKER_INDEX] = json!("0");
+    Some(template)
 }
 
 /// The name of a group.

@@ -15,7 +15,8 @@ mod validate;
 #[cfg(test)]
 mod tests;
 
-pub use group::{group_manifest, is_extra, name_of};
+pub use super::group_labels::SET_NAME;
+pub use group::{group_manifest, is_extra, leader_of, name_of};
 use muster_model::{Spec, kinds};
 pub use rollout::Rollout;
 pub use show::{Counts, GROUPS};
