@@ -1,5 +1,5 @@
 //! The gateway's rate and added latency, with a token. The limit is the same replica asked directly, and the peer is
-//! HAProxy, if it is installed. HAProxy is one hop without TLS or a token; gateway and agent are two.
+//! two HAProxys, if it is installed. Like gateway and agent, they speak HTTP/2 over TLS between them, but check no token.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -85,13 +85,28 @@ pub(super) async fn latencies_ms(caller: &Caller, time: Duration) -> anyhow::Res
     Ok(latencies)
 }
 
-fn haproxy(folder: &Path, replica: &str) -> anyhow::Result<(Server, Caller)> {
+fn haproxy(folder: &Path, replica: &str) -> anyhow::Result<(Vec<Server>, Caller)> {
     let address = format!("127.0.0.1:{}", free_port()?);
-    let file = folder.join("haproxy.cfg");
-    std::fs::write(
-        &file,
-        format!("global\n maxconn 256\nlisten web\n mode http\n bind {address}\n server web {replica}\n"),
-    )?;
-    let server = Server::start(Path::new(HAPROXY), &[Path::new("-f"), &file], &folder.join("haproxy.log"))?;
-    Ok((server, Caller::new(&format!("http://{address}"), "")))
+    let middle = format!("127.0.0.1:{}", free_port()?);
+    let identity = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
+    let pem = folder.join("haproxy.pem");
+    std::fs::write(&pem, identity.cert.pem() + &identity.signing_key.serialize_pem())?;
+    let hops = [
+        ("first", format!("bind {address}\n server next {middle} ssl verify none alpn h2")),
+        ("second", format!("bind {middle} ssl crt {} alpn h2\n server web {replica}", pem.display())),
+    ];
+    let mut servers = Vec::new();
+    for (name, lines) in hops {
+        let file = folder.join(format!("haproxy-{name}.cfg"));
+        std::fs::write(
+            &file,
+            format!("global\n maxconn 256\nlisten web\n mode http\n http-reuse always\n {lines}\n"),
+        )?;
+        servers.push(Server::start(
+            Path::new(HAPROXY),
+            &[Path::new("-f"), &file],
+            &file.with_extension("log"),
+        )?);
+    }
+    Ok((servers, Caller::new(&format!("http://{address}"), "")))
 }

@@ -1,7 +1,10 @@
-//! `serving`: a Deployment on a spot trace, and requests through the gateway.
+//! `serving`: a Deployment on a spot trace, requests through the gateway, and prompts for language models.
 
+mod affinity;
 mod gateway;
 mod kube;
+mod llama;
+mod prompts;
 mod spot;
 
 use super::context::Context;
@@ -12,10 +15,15 @@ pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
         return kube::measure(context);
     }
     let mut samples = spot::measure(context)?;
+    samples.extend(affinity::measure(context)?);
     samples.extend(gateway::measure(context)?);
+    samples.extend(prompts::measure(context)?);
+    samples.extend(llama::measure(context)?);
     Ok(samples)
 }
 
 pub fn targets(summary: &Summary) -> Vec<Target> {
-    spot::targets(summary).chain(gateway::targets(summary)).chain(kube::targets(summary)).collect()
+    let others =
+        [affinity::targets, gateway::targets, prompts::targets, llama::targets].map(|of| of(summary));
+    spot::targets(summary).chain(others.into_iter().flatten()).chain(kube::targets(summary)).collect()
 }
