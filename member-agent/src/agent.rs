@@ -303,6 +303,7 @@ impl Agent {
                 },
                 _ = tick.tick() => {
                     self.follow_faults()?;
+                    self.follow_images()?;
                     self.step(Input::Tick)?;
                     self.measure();
                     self.release_crashes()?;

@@ -62,7 +62,7 @@ pub(crate) fn allow(path: &Path, seen: &Metadata, bits: u32) -> io::Result<()> {
 }
 
 /// Removes a file, a link or a folder, also one with read-only folders. A missing one is no error.
-pub(crate) fn remove(root: &Path) -> io::Result<()> {
+pub fn remove(root: &Path) -> io::Result<()> {
     match fs::symlink_metadata(root) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
         Ok(seen) if !seen.is_dir() => return fs::remove_file(root),

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use crate::backend::{self, ContainerStatus};
 use crate::child_pod::ChildPod;
+use crate::shim::record::OUT_OF_MEMORY;
 
 /// Pod details that users see but the machine does not need.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -160,7 +161,12 @@ fn container_end(end: &backend::ContainerEnd) -> ContainerEnd {
         finished: TimeMs(end.finished_at_ms),
         exit_code: end.code,
         signal: end.signal,
-        reason: format!("{:?}", end.reason),
+        // Stored records keep this reason of the kubelet in their message.
+        reason: if end.message.starts_with(OUT_OF_MEMORY) {
+            OUT_OF_MEMORY.to_owned()
+        } else {
+            format!("{:?}", end.reason)
+        },
         message: end.message.clone(),
     }
 }

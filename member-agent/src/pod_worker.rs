@@ -6,7 +6,9 @@ use std::time::Duration;
 use muster_member_machine::{EndReason, Observation, PodEnd, PodId};
 use muster_model::TimeMs;
 use tokio::sync::{Notify, mpsc};
+use tokio::time::Instant;
 
+use crate::backend::process::PULLING;
 use crate::backend::{self, Backend, BackendError, Documents, FenceGrant, PodSpec, Stop};
 use crate::events::{Events, News};
 use crate::mirror::{CONFIG_ERROR, DATA_MISSING};
@@ -43,8 +45,8 @@ pub(crate) struct PodWorker {
     id: backend::PodId,
     /// The pod's spec while a dependency is missing or the backend does not accept it.
     waiting: Option<Box<PodSpec>>,
-    /// The retry delay, if the backend did not accept the pod.
-    retry: Option<Duration>,
+    /// The retry delay and its end, if the backend did not accept the pod.
+    retry: Option<(Duration, Instant)>,
     defaults: PodDefaults,
     events: Events,
     look: Arc<Notify>,
@@ -110,8 +112,9 @@ impl PodWorker {
 
     /// Returns the next queued call, or the pending start when its retry is due.
     async fn next_call(&mut self, calls: &mut mpsc::UnboundedReceiver<Call>) -> Option<Call> {
-        let Some(delay) = self.retry.filter(|_| self.waiting.is_some()) else { return calls.recv().await };
-        match tokio::time::timeout(delay, calls.recv()).await {
+        let Some((_, due)) = self.retry.filter(|_| self.waiting.is_some()) else { return calls.recv().await };
+        // Other calls, such as the renewals of a fence, must not put the retry off.
+        match tokio::time::timeout_at(due, calls.recv()).await {
             Ok(call) => call,
             Err(_) => self.waiting.take().map(Call::Start),
         }
@@ -131,7 +134,9 @@ impl PodWorker {
         }
         if let Err(BackendError::Unavailable { reason, message }) = started {
             self.events.tell(News::StartWaits { pod: self.pod, reason, message });
-            self.retry = Some(self.retry.map_or(FIRST_RETRY, |delay| (delay * 2).min(LONGEST_RETRY)));
+            let earlier = self.retry.filter(|_| reason != PULLING);
+            let delay = earlier.map_or(FIRST_RETRY, |(delay, _)| (delay * 2).min(LONGEST_RETRY));
+            self.retry = Some((delay, Instant::now() + delay));
             self.waiting = Some(spec);
             return;
         }
@@ -227,6 +232,7 @@ fn not_started(error: &BackendError) -> Observation {
         | BackendError::NoLog(..)
         | BackendError::NoExec(..)
         | BackendError::NoCluster
+        | BackendError::NoImages(_)
         | BackendError::System(..)
         | BackendError::Folder(..)
         | BackendError::Unavailable { .. }

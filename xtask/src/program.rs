@@ -51,7 +51,7 @@ pub fn run(workspace: &Workspace, name: &str, arguments: &Arguments) -> anyhow::
         Some("serving") if arguments.arguments.iter().any(|it| it == "--kube") => {
             &["--no-add-ons", "--clusters", "1"]
         }
-        Some("checkpoint") if name == "bench" => &["--no-add-ons", "--clusters", "1"],
+        Some("checkpoint" | "containers") if name == "bench" => &["--no-add-ons", "--clusters", "1"],
         _ => &[],
     };
     if !clusters.is_empty() {

@@ -27,6 +27,7 @@ mod gateway;
 mod gpu_use;
 mod grants;
 mod idle;
+mod images;
 mod incomplete_backups;
 mod inspect;
 mod job_sets;

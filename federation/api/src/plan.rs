@@ -64,6 +64,9 @@ pub struct ClusterPlan {
     /// Remarks on its Nodes: how many the job gets, which are excluded, and how faults rank them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
+    /// How it treats the job's image.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub image: Option<crate::words::ImageSupport>,
     /// The parts of the price.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lines: Option<Vec<PriceLine>>,

@@ -120,6 +120,8 @@ words! {
         Compute: "compute", Egress: "egress", Waste: "waste", TransferWait: "transferWait",
         QueueWait: "queueWait",
     }
+    /// How a cluster treats a job's image.
+    ImageSupport { Cached: "cached", Runs: "runs", Ignored: "ignored" }
     /// How capacity is paid.
     PriceClass { OnPrem: "onPrem", OnDemand: "onDemand", Spot: "spot" }
     /// The field of a PriceBook that has a price.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::{Args, Subcommand};
-use muster_member_agent::backend::PodId;
+use muster_member_agent::backend::{BackendError, PodId};
 use muster_member_agent::fence::{self, PodKey, Sidecar};
 use muster_member_agent::{
     Access, AgentConfig, BadFlag, Cloud, ConnectError, GuardCommand, JoinInfo, MetadataConfig, OnShutdown,
@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
 use crate::exit::{Exit, Failure};
+use crate::installation;
 use crate::notices::{self, NoticesArgs};
 use crate::parent;
 use crate::up::MemberEntry;
@@ -37,6 +38,12 @@ pub struct AgentCommand {
 enum Part {
     /// Taint this machine's Node when its cloud announces the end of the spot machine
     Notices(NoticesArgs),
+    /// Make this executable's folder a service, as standard input describes it
+    #[command(hide = true)]
+    Install,
+    /// Stop the service of this executable's folder, and delete both
+    #[command(hide = true)]
+    Uninstall,
 }
 
 /// Run the agent of one member cluster
@@ -63,6 +70,9 @@ pub struct AgentArgs {
     /// Description of the member and its resources: one entry of a members file, as YAML or JSON
     #[arg(long, value_name = "FILE")]
     members_entry: Option<PathBuf>,
+    /// Run pods in their images, as `images: true` in the entry does
+    #[arg(long)]
+    images: bool,
     /// Kubeconfig for the cluster of a kubernetes member [default: KUBECONFIG, ~/.kube/config, or the cluster it runs
     /// in]
     #[arg(long, value_name = "FILE")]
@@ -128,10 +138,16 @@ pub struct ShimArgs {
     /// Run an additional command in a running pod
     #[arg(long)]
     pub enter: bool,
+    /// Become the container that this descriptor describes
+    #[arg(long, value_name = "FD")]
+    pub contain: Option<i32>,
 }
 
 /// Runs the shim of one pod, or an additional command in that pod.
 pub fn shim(args: &ShimArgs) -> ExitCode {
+    if let Some(order) = args.contain {
+        return muster_member_agent::shim::contain(order);
+    }
     let part = if args.enter { muster_member_agent::shim::enter } else { muster_member_agent::shim::run };
     part(&args.dir)
 }
@@ -190,6 +206,8 @@ pub fn fence(args: FenceArgs) -> ExitCode {
 pub async fn run(command: AgentCommand) -> anyhow::Result<Exit> {
     match (command.part, command.agent) {
         (Some(Part::Notices(args)), _) => notices::run(args).await,
+        (Some(Part::Install), _) => installation::install().await,
+        (Some(Part::Uninstall), _) => installation::uninstall().await,
         (None, Some(args)) => run_agent(args).await,
         (None, None) => Err(Failure::usage("--name is needed").into()),
     }
@@ -259,6 +277,9 @@ fn with_code(error: anyhow::Error) -> anyhow::Error {
     if error.is::<UnusableFolder>() {
         return Failure::state(format!("agent: {error:#}")).into();
     }
+    if matches!(error.downcast_ref(), Some(BackendError::NoImages(_))) {
+        return Failure::input(format!("agent: {error:#}")).into();
+    }
     if error.is::<BadFlag>() {
         return Failure::usage(format!("agent: {error:#}")).into();
     }
@@ -272,7 +293,7 @@ fn with_code(error: anyhow::Error) -> anyhow::Error {
 }
 
 fn config(args: &AgentArgs) -> anyhow::Result<AgentConfig> {
-    let entry = args.members_entry.as_deref().map(read_entry).transpose()?;
+    let entry = entry(args)?;
     let state = match &args.state {
         Some(state) => state.clone(),
         None => default_state(&args.name)?,
@@ -330,6 +351,16 @@ fn config(args: &AgentArgs) -> anyhow::Result<AgentConfig> {
         guard: GuardCommand { program: exe.clone(), args: guard },
         shim: ShimCommand { program: exe, args: vec!["shim".into()] },
     })
+}
+
+fn entry(args: &AgentArgs) -> Result<Option<MemberEntry>, Failure> {
+    let entry = args.members_entry.as_deref().map(read_entry).transpose()?;
+    if !args.images {
+        return Ok(entry);
+    }
+    let mut entry = entry.unwrap_or_else(|| MemberEntry::of_machine(&args.name, &args.name));
+    entry.images.get_or_insert_default();
+    Ok(Some(entry))
 }
 
 /// Reads a file that holds one entry of a members file.

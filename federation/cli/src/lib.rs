@@ -9,6 +9,7 @@ pub mod exit;
 mod guard;
 mod help;
 mod install;
+mod installation;
 mod manual;
 mod notices;
 mod parent;

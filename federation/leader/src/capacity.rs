@@ -55,6 +55,9 @@ impl CapacityTracker {
         if level < level::FILES {
             change.file_support = FileSupport::default();
         }
+        if level < level::IMAGES {
+            std::sync::Arc::make_mut(&mut change.hardware).images.clear();
+        }
         if level < level::DIRECT_DATA {
             *change.capabilities = change.capabilities.with(muster_model::Capability::DirectFiles, false);
         }

@@ -1,6 +1,6 @@
 //! A member's capabilities, such as images and exec. The hub checks these instead of the backend's name.
 
-use crate::{Backend, Cluster, GpuSource};
+use crate::{Backend, Cluster, GpuSource, ImageKey, ImageSupport};
 
 /// One thing that a member can do. Its position is its stored bit, so new ones come last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,6 +110,17 @@ impl Cluster {
             }
             GpuSource::Nvml | GpuSource::Simulated => usual,
         }
+    }
+
+    /// Returns how the member treats an image, or `None` if its pods are simulated.
+    pub fn image_support(&self, image: ImageKey) -> Option<ImageSupport> {
+        if self.status.hardware.images.contains(&image) {
+            return Some(ImageSupport::Cached);
+        }
+        if self.has(Capability::Images) {
+            return Some(ImageSupport::Runs);
+        }
+        self.has(Capability::Programs).then_some(ImageSupport::Ignored)
     }
 
     /// Whether [`Cluster::capabilities`] includes this one.

@@ -64,6 +64,15 @@ impl Put {
             Arc::make_mut(job).set_device_claims(Vec::new());
         }
     }
+
+    /// Leaves a job's image out while older replicas run. A job that needs its image then keeps to Kubernetes members.
+    pub fn drop_image_below(&mut self, level: u32) {
+        if level < crate::level::IMAGES
+            && let crate::Spec::Job(job) = &mut self.spec
+        {
+            std::sync::Arc::make_mut(job).constraints.image = crate::Added::default();
+        }
+    }
 }
 
 #[cfg(test)]

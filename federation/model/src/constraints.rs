@@ -26,7 +26,7 @@ pub mod node_keys {
 pub struct Constraints {
     /// The Nodes that each pod set may use, in the order of the sets. Empty if no set is restricted.
     pub affinities: Vec<NodeAffinity>,
-    /// The first field that the process backend cannot run, followed by the reason.
+    /// The first field that a member without images cannot run, followed by the reason.
     pub needs_kubernetes: Option<Arc<str>>,
     /// The first field for which the process backend needs a mount namespace.
     pub needs_mounts: Option<Arc<str>>,
@@ -46,6 +46,8 @@ pub struct Constraints {
     pub pod_traits: Vec<PodTraits>,
     /// The versions of its datasets, so that all pods read the same data. Apply sets them, and never changes one.
     pub data_versions: Vec<crate::DataUse>,
+    /// Its image, and whether a member that runs it needs no Kubernetes.
+    pub image: crate::Added<crate::ImageUse>,
 }
 
 /// A pod's `nodeSelector`, `nodeName` and required node affinity, combined.
@@ -92,6 +94,7 @@ impl Hash for Constraints {
             checkpointed_in,
             pod_traits,
             data_versions,
+            image,
         } = self;
         if !self.is_empty() {
             (affinities, needs_kubernetes, needs_mounts, fenced_on_spot, independent).hash(state);
@@ -108,5 +111,6 @@ impl Hash for Constraints {
             pod_traits.hash(state);
         }
         data_versions.iter().for_each(|data| data.hash(state));
+        image.hash(state);
     }
 }

@@ -5,13 +5,15 @@ use std::sync::Arc;
 
 use crate::TimeMs;
 
-/// What an agent reports about its hardware.
+/// What an agent reports about its hardware, and the images on its disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Hardware {
     /// The driver of a member that is one machine. Clusters have theirs in the labels of their Nodes.
     pub driver: Option<Driver>,
     /// The signals that the agent has seen and that may still hold.
     pub signals: Vec<NodeSignal>,
+    /// The images in its cache, in order.
+    pub images: crate::Added<Vec<crate::ImageKey>>,
 }
 
 /// An NVIDIA driver.

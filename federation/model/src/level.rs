@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// The highest level that this version supports. An entry that needs more stops the replica.
-pub const FEATURE_LEVEL: u32 = 52;
+pub const FEATURE_LEVEL: u32 = 53;
 
 /// Members whose clocks drift get a condition.
 pub const DRIFT_ALARMS: u32 = 1;
@@ -156,6 +156,8 @@ pub const DEPENDENCIES: u32 = 50;
 pub const PIPELINES: u32 = 51;
 /// InferenceServices use runtimes and scale to zero, tokens are counted, and disruption budgets have a status.
 pub const LANGUAGE_MODELS: u32 = 52;
+/// Jobs store their image, and members report those that they have.
+pub const IMAGES: u32 = 53;
 
 /// Returns the feature level needed to apply a command. Above 0, the proposer must have seen that level committed.
 pub fn level_of(command: &Command) -> u32 {
@@ -265,6 +267,7 @@ fn is_about_nodes(requirement: &Requirement) -> bool {
 
 fn level_of_capacity(change: &crate::CapacityChange) -> u32 {
     highest([
+        (!change.hardware.images.is_empty(), IMAGES),
         (change.hardware.is_set(), NODE_HEALTH),
         (change.capabilities.is_set(), CAPABILITIES),
         (!change.file_support.is_empty(), FILES),
@@ -280,6 +283,7 @@ fn level_of_capacity(change: &crate::CapacityChange) -> u32 {
 fn level_of_adoption(adopt: &crate::Adopt) -> u32 {
     let crate::Adopt { capacity, held } = adopt;
     highest([
+        (!capacity.hardware.images.is_empty(), IMAGES),
         (capacity.hardware.is_set(), NODE_HEALTH),
         (held.iter().any(|held| has_direct_data(&held.assignment)), DIRECT_DATA),
         (capacity.capabilities.is_set(), CAPABILITIES),
@@ -410,6 +414,7 @@ fn level_of_spec(spec: &Spec) -> u32 {
 fn level_of_job(spec: &JobSpec) -> u32 {
     highest([
         (spec.rules.serving.as_ref().is_some_and(|serving| *serving.links_ports), LANGUAGE_MODELS),
+        (spec.constraints.image.is_set(), IMAGES),
         (!spec.constraints.is_empty(), CONSTRAINTS),
         (spec.rules.chain.is_some(), DEPENDENCIES),
         (spec.rules.sizes.is_some(), GANG_SIZES),

@@ -51,6 +51,7 @@ mod growing_set;
 mod hardware;
 mod idle;
 mod ids;
+mod images;
 mod index_set;
 pub mod instances;
 mod job;
@@ -170,6 +171,7 @@ pub use growing_set::GrowingSet;
 pub use hardware::{CudaVersion, Driver, Hardware, NodeSignal};
 pub use idle::{IdleAction, IdlePolicySpec, IdleRule, IdleState, IdleWarning, PostponeIdle, WarnIdle};
 pub use ids::{DocumentHash, Epoch, MemberName, Principal, Revision, Uid};
+pub use images::{ImageKey, ImageSupport, ImageUse};
 pub use index_set::IndexSet;
 pub use job::{Job, JobPhase, Reservation};
 pub use job_faults::{

@@ -2,8 +2,9 @@
 
 use crate::{
     Backend, Capability, CostKind, Direction, Evidence, FailureAction, FairStrategy, Fate, FaultKind,
-    GpuSource, IdleAction, NodeRuling, NotifierFormat, NotifierTopic, PartitionPolicy, PendingReason,
-    PreemptionPolicy, PriceClass, ProbeKind, RunPhase, SpotUse, SpreadOver, StopPolicy, UseSource, Verdict,
+    GpuSource, IdleAction, ImageSupport, NodeRuling, NotifierFormat, NotifierTopic, PartitionPolicy,
+    PendingReason, PreemptionPolicy, PriceClass, ProbeKind, RunPhase, SpotUse, SpreadOver, StopPolicy,
+    UseSource, Verdict,
 };
 
 /// Implements `ALL`, `word` and `of_word`. A variant without a word does not compile.
@@ -27,6 +28,7 @@ macro_rules! words {
 }
 
 words! {
+    ImageSupport { Cached: "cached", Runs: "runs", Ignored: "ignored" }
     Backend { Process: "process", Simulated: "simulated", Kubernetes: "kubernetes" }
     Capability {
         Programs: "programs", Images: "images", AllPodFields: "allPodFields", Limits: "limits", Isolation: "isolation",

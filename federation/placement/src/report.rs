@@ -102,6 +102,8 @@ pub struct ClusterReport {
     pub rejected: Option<Rejected>,
     /// Remarks on its Nodes: how many the job gets, which are excluded, and how faults rank them.
     pub notes: Vec<String>,
+    /// How it treats the job's image; absent together with the price.
+    pub image: Option<muster_model::ImageSupport>,
 }
 
 impl ClusterReport {

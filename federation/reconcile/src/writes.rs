@@ -176,5 +176,7 @@ fn admit(state: &State, key: Key, object: Value, base: Base<'_>) -> Result<Put, 
     let write =
         muster_admission::Write { kind: stored_kind(&key), key, object, base, tracking: Tracking::None };
     let verdict = muster_admission::admit(state, &Author::Hub, write);
-    verdict.result.map(|accepted| accepted.put).map_err(Refusal::reason)
+    let mut put = verdict.result.map_err(Refusal::reason)?.put;
+    put.drop_image_below(state.feature_level());
+    Ok(put)
 }

@@ -86,6 +86,7 @@ fn cluster(report: &ClusterReport, terms: Terms, now: TimeMs) -> ClusterPlan {
         total: report.quote.as_ref().map(|quote| quote.total.to_string()),
         lines: report.quote.as_ref().map(|quote| price_lines(quote, now)),
         notes: report.notes.clone(),
+        image: report.image.map(|support| support.word().into()),
         rejected: rejected
             .map(|rejected| Rejection { reason: rejected.to_string(), fix: rejected.fix_in(terms) }),
     }

@@ -70,9 +70,18 @@ impl Agent {
     /// Gives the machine the member's capacity under the current notice and faults.
     pub(super) fn change_capacity(&mut self, capacity: Option<CapacityChange>) -> anyhow::Result<()> {
         self.capacity = capacity.unwrap_or_else(|| self.capacity.clone());
+        *std::sync::Arc::make_mut(&mut self.capacity.hardware).images = self.backend.cached_images();
         let mut left = self.notice.iter().fold(self.capacity.clone(), CapacityChange::under_notice);
         self.add_exporter_signals(&mut left);
         self.step(Input::CapacityChanged(self.node_faults.damage.apply(left)))
+    }
+
+    /// Tells the hub when an image was pulled or deleted.
+    pub(super) fn follow_images(&mut self) -> anyhow::Result<()> {
+        if *self.capacity.hardware.images == self.backend.cached_images() {
+            return Ok(());
+        }
+        self.change_capacity(None)
     }
 
     pub(super) fn tell_failed_gpus(&mut self) -> anyhow::Result<()> {

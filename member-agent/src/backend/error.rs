@@ -61,6 +61,9 @@ pub enum BackendError {
     /// Pods are evicted one by one only where a cluster has disruption budgets and other Nodes for them.
     #[error("this member evicts no single pods; `muster cluster drain` moves its jobs elsewhere")]
     NoCluster,
+    /// The entry turns images on, but the machine cannot run them, for this reason.
+    #[error("images: {0}")]
+    NoImages(String),
     /// The launcher failed; nothing ran. The pod is observed as unknown until it is started again or stopped.
     #[error("the shim could not be started: {0}")]
     Launch(String),

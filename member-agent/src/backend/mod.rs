@@ -64,6 +64,11 @@ pub trait Backend: Send + Sync {
     /// Returns the capabilities that the member reports to the hub. The conformance suite checks each claim.
     fn capabilities(&self) -> Capabilities;
 
+    /// Returns the images that pods can start from without a pull, in order.
+    fn cached_images(&self) -> Vec<muster_model::ImageKey> {
+        Vec::new()
+    }
+
     /// Whether a fence deadline is kept even when agent and shim are killed. This can change while the agent runs.
     fn can_fence(&self) -> bool;
 

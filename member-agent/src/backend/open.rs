@@ -59,6 +59,8 @@ pub(crate) async fn open_backend(spec: &ClusterSpec, opening: &Opening<'_>) -> a
             isolation: IsolationRequest::Auto,
             uid_range: opening.uid_range,
             team_cache_bytes: opening.extras.team_cache.bytes,
+            images: opening.extras.images.clone(),
+            has_limits: opening.extras.has_limits,
         })?)),
         BackendKind::Simulated => {
             Opened::Here(Arc::new(SimulatedBackend::open(state, Arc::new(SystemClock))?))

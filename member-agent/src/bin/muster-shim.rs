@@ -12,6 +12,9 @@ const EXIT_USAGE: u8 = 64;
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match arguments.as_slice() {
+        [.., flag, order] if flag == "--contain" => {
+            muster_member_agent::shim::contain(order.parse().expect("a descriptor"))
+        }
         [flag, dir] if flag == "--dir" => muster_member_agent::shim::run(&PathBuf::from(dir)),
         [fence, pod, agent, grace_ms, folder] if fence == "--fence" => {
             hold_fence([pod, agent, grace_ms, folder])

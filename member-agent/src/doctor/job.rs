@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use crate::backend::process::PULLING;
 use crate::backend::{
-    Backend, Documents, ExitRecord, GpuAccess, PodId, PodIdentity, PodSpec, PodState, Stop, StopReason,
+    Backend, BackendError, Documents, ExitRecord, GpuAccess, PodId, PodIdentity, PodSpec, PodState, Started,
+    Stop, StopReason,
 };
 use crate::progress::{WatchedPod, last_lines};
 
@@ -48,7 +50,7 @@ pub(super) fn pod(namespace: &str, node: String, image: &str) -> PodSpec {
 /// Returns the pod's output, or why it did not succeed.
 pub(super) async fn run(backend: &dyn Backend, pod: PodSpec) -> Result<String, String> {
     let id = pod.id.clone();
-    let ended = match backend.start(pod).await {
+    let ended = match start(backend, pod).await {
         Ok(_) => wait_for_end(backend, &id).await,
         Err(error) => Err(format!("it does not start: {error}")),
     };
@@ -65,6 +67,18 @@ pub(super) async fn run(backend: &dyn Backend, pod: PodSpec) -> Result<String, S
     match end.code {
         Some(0) => Ok(format!("it succeeded: {output}")),
         _ => Err(format!("it failed: {} {output}", end.message)),
+    }
+}
+
+/// Starts the pod, and waits while the backend pulls its image.
+async fn start(backend: &dyn Backend, pod: PodSpec) -> Result<Started, BackendError> {
+    let deadline = tokio::time::Instant::now() + PATIENCE;
+    loop {
+        match backend.start(pod.clone()).await {
+            Err(BackendError::Unavailable { reason: PULLING, .. })
+                if tokio::time::Instant::now() < deadline => {}
+            result => return result,
+        }
     }
 }
 

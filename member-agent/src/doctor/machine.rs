@@ -7,12 +7,23 @@ use muster_model::IndexSet;
 
 use super::{Finding, job};
 use crate::backend::Backend;
-use crate::backend::process::{ProcessBackend, ProcessConfig, ShimCommand};
+use crate::backend::process::{
+    Enforcement, ImageSettings, ProcessBackend, ProcessConfig, ShimCommand, check_gpus, check_machine,
+};
 use crate::gpus::MachineGpus;
 use crate::shim::isolation::IsolationRequest;
 
 const LINKS: [(GpuLink, &str); 3] =
     [(GpuLink::NvLink, "NVLink"), (GpuLink::PcieSwitch, "a PCIe switch"), (GpuLink::NumaNode, "a NUMA node")];
+
+/// The containers that a machine is to run. What it is not asked for is reported, but is no problem.
+#[derive(Default)]
+pub struct Containers {
+    pub images: Option<ImageSettings>,
+    pub has_limits: bool,
+    /// The image of the job, if there are `images`.
+    pub image: String,
+}
 
 /// Reads the driver and runs a pod. `state` is an empty folder, and `nvml` replaces the driver's library.
 ///
@@ -22,6 +33,7 @@ pub async fn examine_machine(
     state: &Path,
     shim: ShimCommand,
     nvml: Option<PathBuf>,
+    wanted: Containers,
 ) -> anyhow::Result<Vec<Finding>> {
     let mut gpus = MachineGpus::open(state, 0, nvml)?;
     let driver = gpus.driver().map(|driver| driver.to_string());
@@ -31,6 +43,18 @@ pub async fn examine_machine(
     findings
         .push(Finding::new("Exporter", Ok("none is needed: a process member asks the driver".to_owned())));
 
+    let images = check_machine(state).map(str::to_owned).map_err(|error| format!("{error:#}"));
+    let can_run_images = images.is_ok();
+    findings.push(optional("Images", images, wanted.images.is_some()));
+    findings.push(optional("CDI", cdi(&gpus, wanted.images.as_ref()), wanted.images.is_some()));
+    let limits = match Enforcement::new(true) {
+        Enforcement::Impossible(reason) => Err(reason),
+        Enforcement::Off | Enforcement::Below(_) => Ok("a cgroup is delegated, so they can hold".to_owned()),
+    };
+    findings.push(optional("Limits", limits, wanted.has_limits));
+    let images = wanted.images.filter(|_| can_run_images);
+    let image = if images.is_some() { wanted.image.as_str() } else { "busybox" };
+
     let backend = ProcessBackend::open(ProcessConfig {
         state: state.to_owned(),
         shim,
@@ -38,6 +62,8 @@ pub async fn examine_machine(
         isolation: IsolationRequest::Auto,
         uid_range: None,
         team_cache_bytes: 0,
+        images,
+        has_limits: false,
     })?;
     let runtime = if backend.can_fence() {
         Ok("pods run as processes, in PID and mount namespaces of their own".to_owned())
@@ -47,13 +73,33 @@ pub async fn examine_machine(
     };
     findings.push(Finding::new("Runtime", runtime));
 
-    let mut pod = job::pod("default", "localhost".to_owned(), "busybox");
+    let mut pod = job::pod("default", "localhost".to_owned(), image);
     if gpus.count() > 0 {
         pod.identity.gpus.push(gpus.names().of(0));
         pod.gpu_access = gpus.names().access(&[0], false);
     }
     findings.push(Finding::new("Job", job::run(&backend, pod).await));
     Ok(findings)
+}
+
+/// Returns why containers cannot be given this machine's GPUs, if that is so. `state` is an empty folder.
+pub fn cdi_problem(state: &Path, settings: Option<&ImageSettings>) -> Option<String> {
+    cdi(&MachineGpus::open(state, 0, None).ok()?, settings).err()
+}
+
+fn optional(subject: &str, result: Result<String, String>, is_wanted: bool) -> Finding {
+    Finding::new(
+        subject,
+        result.or_else(|problem| if is_wanted { Err(problem) } else { Ok(format!("off; {problem}")) }),
+    )
+}
+
+fn cdi(gpus: &MachineGpus, settings: Option<&ImageSettings>) -> Result<String, String> {
+    let names = gpus.names();
+    let numbers: Vec<u32> = (0..gpus.count() as u32).collect();
+    let indexes: Vec<String> = numbers.iter().map(|number| names.of(*number)).collect();
+    let folders = settings.cloned().unwrap_or_default().cdi_folders;
+    check_gpus(&indexes, &names.access(&numbers, false).uuids, &folders).map_err(|error| format!("{error:#}"))
 }
 
 fn of_gpus(gpus: &mut MachineGpus) -> Vec<Finding> {

@@ -5,7 +5,7 @@ mod job;
 mod machine;
 
 pub use cluster::examine_cluster;
-pub use machine::examine_machine;
+pub use machine::{Containers, cdi_problem, examine_machine};
 
 /// One line of the report.
 #[derive(Clone, Debug, serde::Serialize)]

@@ -47,7 +47,7 @@ impl Frozen {
 }
 
 async fn signal(backend: &dyn Backend, state: &Path, pod: &WatchedPod, signal: Signal) -> bool {
-    if !backend.capabilities().has(Capability::Images) {
+    if !backend.capabilities().has(Capability::SeveralNodes) {
         let pids = tokio::task::block_in_place(|| pids_of(state, &pod.id));
         return pids.into_iter().filter(|pid| kill(Pid::from_raw(*pid), signal).is_ok()).count() > 0;
     }

@@ -33,7 +33,7 @@ impl Listeners {
         backend: Arc<dyn Backend>,
         pods: impl Iterator<Item = &'a WatchedPod>,
     ) -> Listeners {
-        let count = if backend.capabilities().has(Capability::Images) { PODS_MAX } else { 0 };
+        let count = if backend.capabilities().has(Capability::SeveralNodes) { PODS_MAX } else { 0 };
         Listeners {
             backend,
             pods: pods.take(count).cloned().collect(),

@@ -18,7 +18,9 @@ use std::os::unix::net::UnixStream;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
 use std::process::{Child, Command, ExitCode, ExitStatus};
+use std::sync::Arc;
 
+use muster_container::{Cgroup, CgroupDoor, Program};
 use nix::libc;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sched::{CloneFlags, setns};
@@ -27,10 +29,11 @@ use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::{Pid, chdir, dup2_stderr, dup2_stdin, dup2_stdout, setsid};
 use serde::{Deserialize, Serialize};
 
-use super::descriptors::close_others_on_exec;
+use super::contain::{Destination, Starter, is_starter};
+use super::descriptors::{close_others_on_exec, keep_on_exec};
 use super::durable;
-use super::error::ShimError;
-use super::job::{apply, reset_signals, start_error_code};
+use super::error::{ShimError, start_error_code};
+use super::job::{apply, reset_signals};
 use super::processes::{all_processes, has_environment};
 use super::record::ShimRecord;
 use super::spec::{CONTAINER_VARIABLE, ContainerSpec, SHIM_FILE, ShimSpec};
@@ -43,6 +46,9 @@ pub(crate) const CONTROL_FD: RawFd = 3;
 const MARK_VARIABLE: &str = "MUSTER_EXEC";
 /// Maximum rounds of killing leftover processes, which may fork between rounds.
 const KILL_ROUNDS: usize = 8;
+/// A command waits up to a minute for a container that is still being set up.
+const SETUP_LOOK_MS: u8 = 5;
+const SETUP_LOOKS: usize = 12_000;
 
 /// The command to run, sent as one line of JSON.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -102,13 +108,13 @@ fn run(dir: &Path, control: &UnixStream) -> Result<Option<EnterEnd>, ShimError> 
     let Some(record) = durable::read_json::<ShimRecord>(dir, SHIM_FILE)? else { return Ok(ended()) };
     let Some(shim) = record.shim.open().map_err(ShimError::system("pidfd_open"))? else { return Ok(ended()) };
     let alone = spec.containers.len() == 1;
-    let Some(place) = RunningContainer::of(record.shim.pid, &ask.container, alone)
+    let Some(place) = RunningContainer::of(record.shim.pid, container, alone)
         .map_err(ShimError::system("look at the pod"))?
     else {
         return Ok(Some(EnterEnd::Failed(format!("container {} does not run", ask.container))));
     };
     place.join()?;
-    let child = match spawn(&ask, container, &place) {
+    let child = match spawn(&ask, container, &place, dir) {
         Ok(child) => child,
         Err(error) => return Ok(Some(not_executed(&ask, &error))),
     };
@@ -131,14 +137,17 @@ struct RunningContainer {
     process: OwnedFd,
     /// The process's initial environment.
     env: Vec<(OsString, OsString)>,
-    /// The container's namespaces that differ from this process's.
+    /// The process whose namespaces a command enters first. With an image that is the shim, and a starter goes on.
+    host: OwnedFd,
+    /// Those of its namespaces that differ from this process's.
     namespaces: CloneFlags,
+    cgroup: Option<Arc<CgroupDoor>>,
 }
 
 impl RunningContainer {
-    /// Finds the first process of the named container below a shim. A sole container (`alone`) needs no marker.
-    fn of(shim: i32, container: &str, alone: bool) -> io::Result<Option<RunningContainer>> {
-        let mark = format!("{CONTAINER_VARIABLE}={container}");
+    /// Finds the first process of a container below a shim. A sole container (`alone`) needs no marker.
+    fn of(shim: i32, container: &ContainerSpec, alone: bool) -> io::Result<Option<RunningContainer>> {
+        let mark = format!("{CONTAINER_VARIABLE}={}", container.name);
         let children = all_processes().into_iter().filter(|(_, stat)| stat.parent == shim && !stat.is_dead());
         let is_it = |pid: i32| alone || has_environment(pid, &mark).unwrap_or(false);
         // A container's orphans are also children of the shim, but they started later.
@@ -146,16 +155,29 @@ impl RunningContainer {
             children.filter(|(pid, _)| is_it(*pid)).min_by_key(|(pid, stat)| (stat.start_ticks, *pid));
         let Some((pid, _)) = first else { return Ok(None) };
         let process = pidfd(pid)?;
+        if container.image.is_some() && !wait_for_program(pid, &process, shim)? {
+            return Ok(None);
+        }
+        let host = if container.image.is_some() { shim } else { pid };
         let mut namespaces = CloneFlags::empty();
         for (name, flag) in [
             ("user", CloneFlags::CLONE_NEWUSER),
             ("pid", CloneFlags::CLONE_NEWPID),
+            ("ipc", CloneFlags::CLONE_NEWIPC),
+            ("uts", CloneFlags::CLONE_NEWUTS),
             ("mnt", CloneFlags::CLONE_NEWNS),
         ] {
             let own = fs::read_link(format!("/proc/self/ns/{name}"))?;
-            namespaces.set(flag, fs::read_link(format!("/proc/{pid}/ns/{name}"))? != own);
+            namespaces.set(flag, fs::read_link(format!("/proc/{host}/ns/{name}"))? != own);
         }
-        Ok(Some(RunningContainer { process, env: environment_of(pid)?, namespaces }))
+        let cgroup = container.cgroup.as_ref().map(Cgroup::door).transpose()?.map(Arc::new);
+        Ok(Some(RunningContainer {
+            process,
+            env: environment_of(pid)?,
+            host: pidfd(host)?,
+            namespaces,
+            cgroup,
+        }))
     }
 
     /// Prepares this process: its next child begins in the pod's PID namespace.
@@ -164,8 +186,21 @@ impl RunningContainer {
         if now.is_empty() {
             return Ok(());
         }
-        setns(&self.process, now).map_err(ShimError::system("setns into the pod"))
+        setns(&self.host, now).map_err(ShimError::system("setns into the pod"))
     }
+}
+
+/// Waits until a container is set up. Returns false if it has ended instead, or takes too long.
+fn wait_for_program(pid: i32, process: &OwnedFd, shim: i32) -> io::Result<bool> {
+    for _ in 0..SETUP_LOOKS {
+        if !is_starter(pid, shim).unwrap_or(true) {
+            return Ok(true);
+        }
+        if poll(&mut [PollFd::new(process.as_fd(), PollFlags::POLLIN)], SETUP_LOOK_MS)? > 0 {
+            break;
+        }
+    }
+    Ok(false)
 }
 
 /// Reads a process's initial environment. If the process has overwritten it, the result is used as is.
@@ -179,19 +214,47 @@ fn environment_of(pid: i32) -> io::Result<Vec<(OsString, OsString)>> {
     Ok(pairs.collect())
 }
 
-fn spawn(ask: &EnterSpec, container: &ContainerSpec, place: &RunningContainer) -> io::Result<Child> {
-    let program = ask.argv.first().ok_or_else(|| io::Error::other("a command is needed"))?;
-    let mut command = Command::new(program);
+/// Returns the command, or the starter that executes it in the container's image.
+fn command(
+    ask: &EnterSpec,
+    container: &ContainerSpec,
+    place: &RunningContainer,
+    dir: &Path,
+) -> io::Result<(Option<Starter>, Command)> {
+    let (program, arguments) =
+        ask.argv.split_first().ok_or_else(|| io::Error::other("a command is needed"))?;
     // Values from Secrets are not in the spec, so copy them from the container's process.
-    command.args(&ask.argv[1..]).env_clear().envs(place.env.iter().map(|(name, value)| (name, value)));
-    command.envs(&container.env).env(MARK_VARIABLE, &ask.mark);
+    let mut env = place.env.clone();
+    env.extend(container.env.iter().map(|(name, value)| (name.into(), value.into())));
+    env.push((MARK_VARIABLE.into(), ask.mark.clone().into()));
     if ask.tty && !container.env.contains_key("TERM") {
-        command.env("TERM", "xterm");
+        env.push(("TERM".into(), "xterm".into()));
     }
+    let Some(image) = &container.image else {
+        let mut command = Command::new(program);
+        command.args(arguments).env_clear().envs(env);
+        return Ok((None, command));
+    };
+    let program = Program { argv: ask.argv.clone(), env, working_dir: container.working_dir.clone() };
+    let (starter, command) =
+        Starter::new(dir, image.clone(), program, Destination::Running(place.process.as_raw_fd()))?;
+    Ok((Some(starter), command))
+}
+
+fn spawn(
+    ask: &EnterSpec,
+    container: &ContainerSpec,
+    place: &RunningContainer,
+    dir: &Path,
+) -> io::Result<Child> {
+    let (starter, mut command) = command(ask, container, place, dir)?;
+    let mut inherited = starter.as_ref().map(Starter::descriptors).unwrap_or_default();
+    inherited.extend(starter.is_some().then(|| place.process.as_raw_fd()));
+    let cgroup = place.cgroup.clone();
     let (limits, tty) = (container.limits, ask.tty);
     let uid = container.user;
-    let folder = container.working_dir.clone();
-    let mounts = place.namespaces.contains(CloneFlags::CLONE_NEWNS).then(|| place.process.as_raw_fd());
+    let folder = if starter.is_some() { "/".into() } else { container.working_dir.clone() };
+    let mounts = place.namespaces.contains(CloneFlags::CLONE_NEWNS).then(|| place.host.as_raw_fd());
     // SAFETY: between fork and exec the closure makes system calls on values that were made before; nix makes the folder's
     // path a C string on the stack, or fails.
     unsafe {
@@ -202,6 +265,8 @@ fn spawn(ask: &EnterSpec, container: &ContainerSpec, place: &RunningContainer) -
                 setns(BorrowedFd::borrow_raw(process), CloneFlags::CLONE_NEWNS)?;
             }
             close_others_on_exec()?;
+            keep_on_exec(&inherited)?;
+            cgroup.iter().try_for_each(|door| door.enter())?;
             setsid()?;
             if tty {
                 take_terminal()?;

@@ -72,3 +72,8 @@ impl ShimError {
         move |source| ShimError::System { call, source: source.into() }
     }
 }
+
+/// Returns the shell's exit code for a failed exec: 127 if the command is missing, 126 if it is not executable.
+pub(crate) fn start_error_code(error: &std::io::Error) -> i32 {
+    if error.kind() == std::io::ErrorKind::NotFound { 127 } else { 126 }
+}

@@ -45,7 +45,7 @@ impl Isolation {
 const NAMESPACES: CloneFlags = CloneFlags::CLONE_NEWPID.union(CloneFlags::CLONE_NEWNS);
 
 /// Prepares the calling, single-threaded process: its next child is the init of the new namespace.
-pub(crate) fn enter(request: IsolationRequest) -> Result<Isolation, ShimError> {
+pub(crate) fn enter(request: IsolationRequest, has_images: bool) -> Result<Isolation, ShimError> {
     if request == IsolationRequest::Subreaper {
         return Ok(Isolation::Subreaper);
     }
@@ -56,12 +56,13 @@ pub(crate) fn enter(request: IsolationRequest) -> Result<Isolation, ShimError> {
     if probe() == Isolation::Subreaper {
         return Ok(Isolation::Subreaper);
     }
-    let entered = UserNamespace::of_caller().enter();
-    entered.map_err(ShimError::system("enter a user namespace"))?;
+    // Only root keeps its capabilities across the exec that begins a container.
+    let namespace = if has_images { UserNamespace::as_root() } else { UserNamespace::of_caller() };
+    namespace.enter().map_err(ShimError::system("enter a user namespace"))?;
     Ok(Isolation::PidNamespace)
 }
 
-/// A user namespace in which the caller keeps its user and group.
+/// A user namespace that has only the caller's user and group.
 struct UserNamespace {
     uid_map: String,
     gid_map: String,
@@ -71,6 +72,10 @@ impl UserNamespace {
     fn of_caller() -> UserNamespace {
         let (uid, gid) = (getuid(), getgid());
         UserNamespace { uid_map: format!("{uid} {uid} 1"), gid_map: format!("{gid} {gid} 1") }
+    }
+
+    fn as_root() -> UserNamespace {
+        UserNamespace { uid_map: format!("0 {} 1", getuid()), gid_map: format!("0 {} 1", getgid()) }
     }
 
     /// Moves the calling process there, with a PID and a mount namespace. Some systems permit the namespace and refuse the

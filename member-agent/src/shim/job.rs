@@ -7,6 +7,7 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
+use muster_container::{Cgroup, CgroupDoor, Program};
 use nix::fcntl::OFlag;
 use nix::libc;
 use nix::sys::prctl;
@@ -16,11 +17,14 @@ use nix::unistd::{pipe2, setsid};
 
 use super::clock::{Clock, SystemClock};
 use super::confidential::ConfidentialContainer;
+use super::contain::{Destination, Failure, Starter};
 use super::deadline::{Deadline, Due};
-use super::descriptors::close_others_on_exec;
+use super::descriptors::{close_others_on_exec, keep_on_exec};
+use super::error::start_error_code;
 use super::isolation::Isolation;
 use super::mounts::MountPlan;
-use super::spec::{ContainerSpec, ResourceLimits};
+use super::record::{ContainerEnd, ExitReason, OUT_OF_MEMORY};
+use super::spec::{CONTAINER_VARIABLE, CONTAINERS_FOLDER, ContainerSpec, ResourceLimits};
 use super::streams::{ShimEnds, Streams, take_terminal};
 use super::user::{self, FileAccess};
 
@@ -28,6 +32,27 @@ use super::user::{self, FileAccess};
 pub(crate) struct Job {
     pub(crate) pid: i32,
     pub(crate) streams: ShimEnds,
+    pub(crate) causes: EndCauses,
+}
+
+/// Tells the causes of a container's end that its exit status does not show.
+pub(crate) struct EndCauses {
+    failure: Option<Failure>,
+    /// Its cgroup, with the number of processes that the kernel had killed there before this run.
+    memory: Option<(Cgroup, u64)>,
+}
+
+impl EndCauses {
+    pub(crate) fn complete(self, end: &mut ContainerEnd) {
+        let is_out_of_memory = self.memory.is_some_and(|(cgroup, before)| cgroup.oom_kills() > before);
+        if let Some(reason) = self.failure.and_then(|mut failure| failure.reason()) {
+            end.reason = ExitReason::StartError;
+            end.started_at_ms = None;
+            end.message = reason;
+        } else if is_out_of_memory && end.reason == ExitReason::Error {
+            OUT_OF_MEMORY.clone_into(&mut end.message);
+        }
+    }
 }
 
 /// Why a container's process was not started.
@@ -53,13 +78,21 @@ pub(crate) fn spawn(
     deadline: Option<Deadline>,
 ) -> Result<Job, NotStarted> {
     let argv = confidential.and_then(|own| own.argv.as_ref()).unwrap_or(&container.argv);
-    // The child inherits this, so its mounts and its working folder are looked up with the user's rights too.
     let uid = container.user;
+    let door = container.cgroup.as_ref().map(Cgroup::door).transpose();
+    let door = door.map_err(|error| refused(128, format!("enter its cgroup: {error}")))?;
+    let memory = container.cgroup.clone().map(|cgroup| {
+        let kills = cgroup.oom_kills();
+        (cgroup, kills)
+    });
+    // The child inherits this, so its mounts and its working folder are looked up with the user's rights too.
     let _as_user = uid.map(FileAccess::of);
     let mounts = MountPlan::new(container).map_err(|error| not_mounted(&error.to_string()))?;
     let (failed, failed_writer) = pipe2(OFlag::O_CLOEXEC | OFlag::O_NONBLOCK)
         .map_err(|error| not_mounted(&format!("make a pipe: {error}")))?;
-    let mut command = command(container, argv, confidential);
+    let (starter, mut command) = command(container, argv, confidential)
+        .map_err(|error| refused(128, format!("prepare its start: {error}")))?;
+    let inherited = starter.as_ref().map(Starter::descriptors).unwrap_or_default();
     let streams = Streams::open(container, &mut command)
         .map_err(|error| refused(128, format!("open its standard streams: {error}")))?;
     let has_terminal = streams.is_terminal();
@@ -72,6 +105,8 @@ pub(crate) fn spawn(
         command.pre_exec(move || {
             reset_signals()?;
             close_others_on_exec()?;
+            keep_on_exec(&inherited)?;
+            door.iter().try_for_each(CgroupDoor::enter)?;
             enter_own_session(isolation)?;
             if has_terminal {
                 take_terminal()?;
@@ -97,25 +132,33 @@ pub(crate) fn spawn(
         },
     })?;
     let pid = i32::try_from(child.id()).expect("Linux pids fit");
-    Ok(Job { pid, streams: streams.keep(&mut child) })
+    let causes = EndCauses { failure: starter.map(Starter::spawned), memory };
+    Ok(Job { pid, streams: streams.keep(&mut child), causes })
 }
 
 fn command(
     container: &ContainerSpec,
     argv: &[String],
     confidential: Option<&ConfidentialContainer>,
-) -> Command {
+) -> io::Result<(Option<Starter>, Command)> {
+    let env = container.env.iter().chain(confidential.iter().flat_map(|own| &own.env));
+    if let Some(image) = &container.image {
+        let env = env.map(|(name, value)| (name.into(), value.into())).collect();
+        let program = Program { argv: argv.to_vec(), env, working_dir: container.working_dir.clone() };
+        let pod = std::env::current_dir()?;
+        let folder = pod.join(CONTAINERS_FOLDER).join(&container.name);
+        let destination = Destination::New { folder, cgroup: container.cgroup.clone() };
+        let (starter, mut command) = Starter::new(&pod, image.clone(), program, destination)?;
+        command.env(CONTAINER_VARIABLE, &container.name);
+        return Ok((Some(starter), command));
+    }
     let mut command = Command::new(&argv[0]);
-    command
-        .args(&argv[1..])
-        .env_clear()
-        .envs(&container.env)
-        .envs(confidential.iter().flat_map(|own| &own.env));
+    command.args(&argv[1..]).env_clear().envs(env);
     // With mounts, the working folder may exist only afterwards, so the mount plan enters it as its last step.
     if container.mounts.is_empty() {
         command.current_dir(&container.working_dir);
     }
-    command
+    Ok((None, command))
 }
 
 fn refused(code: i32, message: String) -> NotStarted {
@@ -165,9 +208,4 @@ fn refuse_when_due(deadline: Option<Deadline>) -> io::Result<()> {
         }
         _ => Ok(()),
     }
-}
-
-/// Returns the shell's exit code for a failed exec: 127 if the command is missing, 126 if it is not executable.
-pub(crate) fn start_error_code(error: &io::Error) -> i32 {
-    if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 }
 }

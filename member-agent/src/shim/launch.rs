@@ -22,7 +22,7 @@ use super::isolation::{self, Isolation};
 use super::record::{ExitReason, ExitRecord, ShimRecord};
 use super::spec::{EXIT_FILE, LOCK_FILE, SHIM_FILE, ShimSpec};
 use super::supervisor::{Supervisor, TooLate};
-use super::{user, volumes};
+use super::{sandbox, user, volumes};
 
 /// Status bytes that the shim sends to the launcher over the ready pipe.
 const STARTED: u8 = b'S';
@@ -67,7 +67,7 @@ fn launch(dir: &Path) -> Result<u8, ShimError> {
         true => Confidential::read(std::io::stdin().lock())?,
         false => Confidential::default(),
     };
-    let isolation = isolation::enter(spec.isolation)?;
+    let isolation = isolation::enter(spec.isolation, spec.sandbox.is_some())?;
     let (ready, ready_writer) = pipe2(OFlag::O_CLOEXEC).map_err(ShimError::system("pipe2"))?;
     // SAFETY: this process has one thread, so the child may use everything that the parent could.
     match unsafe { fork() }.map_err(ShimError::system("fork"))? {
@@ -144,6 +144,7 @@ fn start(parts: Parts) -> Result<Option<Supervisor>, ShimError> {
         return refuse("the grant had lapsed before the start").map(|()| None);
     }
     volumes::prepare(&spec, &confidential)?;
+    sandbox::prepare(&spec, isolation)?;
     if let Some(uid) = spec.containers.iter().find_map(|container| container.user) {
         user::prepare(uid, &spec.datasets).map_err(ShimError::system("prepare the pod for its user"))?;
     }

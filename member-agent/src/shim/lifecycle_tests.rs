@@ -27,6 +27,8 @@ fn spec(text: &str) -> ContainerSpec {
         input: InputSpec::Nothing,
         tty: false,
         user: None,
+        image: None,
+        cgroup: None,
     }
 }
 

@@ -16,6 +16,7 @@
 pub mod client;
 pub mod clock;
 pub mod confidential;
+mod contain;
 mod control;
 pub mod deadline;
 pub(crate) mod descriptors;
@@ -34,6 +35,7 @@ mod mounts;
 pub(crate) mod processes;
 pub mod protocol;
 pub mod record;
+mod sandbox;
 pub mod server;
 pub mod spec;
 mod streams;
@@ -42,5 +44,6 @@ mod user;
 mod volumes;
 pub(crate) mod wakes;
 
+pub use contain::contain;
 pub use enter::enter;
 pub use launch::run;

@@ -6,6 +6,9 @@ use super::identity::ProcessIdentity;
 use super::isolation::Isolation;
 use super::protocol::StopReason;
 
+/// The kubelet's reason for a container that exceeded its memory. It begins the message of its end.
+pub(crate) const OUT_OF_MEMORY: &str = "OOMKilled";
+
 /// `shim.json`: written before the command is executed, so that whoever finds a folder without it knows that
 /// nothing ran.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

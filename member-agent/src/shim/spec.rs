@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use muster_container::{Cgroup, Container};
 use serde::{Deserialize, Serialize};
 
 use super::deadline::FenceGrant;
@@ -30,6 +31,8 @@ pub const VOLUMES_FOLDER: &str = "volumes";
 pub const SCRATCH_FOLDER: &str = "scratch";
 /// The folder that containers with mounts have as their root.
 pub const ROOT_FOLDER: &str = "root";
+/// The folder with the changes that each container has made to its image.
+pub const CONTAINERS_FOLDER: &str = "containers";
 /// The control socket.
 pub const SOCKET_FILE: &str = "shim.sock";
 /// The log of a pod with one container; the older half is beside it with [`OLD_LOG_SUFFIX`]. With several containers
@@ -100,6 +103,17 @@ pub struct ShimSpec {
     /// The containers of a Deployment's replica. Other pods have none.
     #[serde(default)]
     pub servers: Vec<super::server::Server>,
+    /// Set if its containers run in their images.
+    #[serde(default)]
+    pub sandbox: Option<Sandbox>,
+}
+
+/// The settings that the containers of a pod with images share.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sandbox {
+    pub hostname: String,
+    /// The group that owns its volumes (Kubernetes API, `fsGroup`).
+    pub volume_group: Option<u32>,
 }
 
 /// The most disk that a pod may use.
@@ -197,6 +211,12 @@ pub struct ContainerSpec {
     /// The uid and gid of its processes, equal in all containers of a pod. `None` is the agent's user.
     #[serde(default)]
     pub user: Option<u32>,
+    /// Its image, with its mounts and its user. `None` runs the command on the machine.
+    #[serde(default)]
+    pub image: Option<Container>,
+    /// The cgroup that holds its limits. The agent creates and removes it.
+    #[serde(default)]
+    pub cgroup: Option<Cgroup>,
 }
 
 /// A container's stdin mode (Kubernetes API, `Container.stdin` and `stdinOnce`).

@@ -15,7 +15,7 @@ use super::deadline::{Deadline, Due};
 use super::durable::{self, Durability};
 use super::error::ShimError;
 use super::isolation::Isolation;
-use super::job::{self, Job, NotStarted};
+use super::job::{self, EndCauses, Job, NotStarted};
 use super::lifecycle::Lifecycle;
 use super::log_pump::LogPump;
 use super::log_writer::{DroppedBytes, LogWriter};
@@ -54,6 +54,8 @@ pub(crate) struct Supervisor {
     pumps: Vec<Option<LogPump>>,
     /// The stdin of each running container, by its position in the spec.
     inputs: Vec<Option<Input>>,
+    /// For each running container, by its position in the spec.
+    causes: Vec<Option<EndCauses>>,
     /// The statuses last written to `containers.json`.
     reported: Vec<ContainerStatus>,
     control: ControlServer,
@@ -95,6 +97,7 @@ impl Supervisor {
             dropped: DroppedBytes::default(),
             pumps: spec.containers.iter().map(|_| None).collect(),
             inputs: spec.containers.iter().map(|_| None).collect(),
+            causes: spec.containers.iter().map(|_| None).collect(),
             reported: Vec::new(),
             control: ControlServer::bind(Path::new(SOCKET_FILE))?,
             wakes: Wakes::new(deadline.is_some())?,
@@ -203,6 +206,7 @@ impl Supervisor {
         // Without a thread for it the container runs on and its output is lost, as on a full disk.
         self.pumps[index] = LogPump::start(job.streams.stdout, job.streams.stderr, log).ok();
         self.inputs[index] = job.streams.input;
+        self.causes[index] = Some(job.causes);
         self.life.started(index, job.pid, now.boot_ms, now.real_ms);
         self.children_left = true;
     }
@@ -278,7 +282,10 @@ impl Supervisor {
         self.inputs[index] = None;
         self.control.let_go(index);
         let started_at_ms = self.life.since_ms(index).unwrap_or(self.started_at_ms);
-        let end = ContainerEnd::of_process(started_at_ms, now.real_ms, status.code(), status.signal());
+        let mut end = ContainerEnd::of_process(started_at_ms, now.real_ms, status.code(), status.signal());
+        if let Some(causes) = self.causes[index].take() {
+            causes.complete(&mut end);
+        }
         self.life.ended(index, end, now.boot_ms, self.stop.is_none());
         if !self.life.is_over() && self.stop.is_none() {
             self.remains.add(index, pid);

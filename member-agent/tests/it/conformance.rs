@@ -19,6 +19,7 @@ macro_rules! conformance {
     ($($case:ident $(: $needs:ident)?),* $(,)?) => {
         conformance!(@world process, Some(ProcessWorld::new()), $($case $($needs)?),*);
         conformance!(@world process_without_namespace, Some(ProcessWorld::with(IsolationRequest::Subreaper)), $($case $($needs)?),*);
+        conformance!(@world images, crate::image_world::with_images().await, $($case $($needs)?),*);
         conformance!(@world simulated, Some(SimulatedWorld::new()), $($case $($needs)?),*);
         // It exists beside the real clusters that `cargo xtask kube` starts.
         conformance!(@world kubernetes, ClusterWorld::new(), $($case $($needs)?),*);

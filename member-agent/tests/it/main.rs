@@ -7,6 +7,7 @@ mod conformance;
 mod execs;
 mod fence_sidecar;
 mod full_disk;
+mod image_world;
 mod job_files;
 mod machines;
 mod pods;

@@ -14,11 +14,12 @@ use muster_member_agent::backend::{
 };
 use muster_member_agent::shim::clock::{Clock, ClockReading, SystemClock};
 use muster_member_agent::shim::isolation::IsolationRequest;
+use muster_member_agent::shim::spec::ShimSpec;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 /// The image on the Nodes of clusters that `cargo xtask kube` starts.
-const IMAGE: &str = "docker.io/local/busybox:1";
+pub const IMAGE: &str = "docker.io/local/busybox:1";
 /// The Node of the first of them.
 pub const NODE: &str = "kube-a-node";
 /// Longer than anything here takes on a loaded machine.
@@ -64,6 +65,8 @@ impl ProcessWorld {
             isolation,
             uid_range: None,
             team_cache_bytes: 1 << 20,
+            images: None,
+            has_limits: false,
         };
         ProcessWorld { config, _state: state }
     }
@@ -103,6 +106,9 @@ impl Drop for ProcessWorld {
             }
             if let Some(id) = entry.file_name().to_str().and_then(PodId::parse) {
                 marked(&id).into_iter().for_each(|pid| kill(pid, "KILL"));
+            }
+            for container in ShimSpec::read(&entry.path()).into_iter().flat_map(|spec| spec.containers) {
+                let _still_busy = container.cgroup.map(|cgroup| cgroup.remove());
             }
         }
     }

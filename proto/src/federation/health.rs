@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use muster_model::{Added, AttemptFaults, Hardware, NodeSignal};
+use muster_model::{Added, AttemptFaults, Hardware, ImageKey, NodeSignal};
 
 use crate::log::{LogForm, pb};
 
@@ -31,6 +31,7 @@ pub fn read_faults(mut form: pb::AttemptFaults) -> Option<AttemptFaults> {
 pub(super) fn read_hardware(form: Option<pb::Hardware>) -> Added<Arc<Hardware>> {
     let mut form = form.unwrap_or_default();
     form.signals.truncate(NodeSignal::MAX);
+    form.images.truncate(ImageKey::REPORTED_MAX);
     for signal in &mut form.signals {
         clean(&mut signal.message, NodeSignal::MESSAGE_MAX);
     }

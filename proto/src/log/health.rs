@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use muster_model::{
-    AttemptFaults, CudaVersion, Driver, Evidence, FaultCounts, Hang, Hardware, JobFaults, JudgeNode,
-    NodeFault, NodeHealth, NodeName, NodeRecord, NodeRuling, NodeSignal, PodFault, PodFaultKind, RankState,
+    AttemptFaults, CudaVersion, Driver, Evidence, FaultCounts, Hang, Hardware, ImageKey, JobFaults,
+    JudgeNode, NodeFault, NodeHealth, NodeName, NodeRecord, NodeRuling, NodeSignal, PodFault, PodFaultKind,
+    RankState,
 };
 
 use super::durable::{Durable, value};
@@ -17,6 +18,7 @@ durable_enums! {
 }
 
 durable_newtypes!(CudaVersion(u32));
+durable_newtypes!(ImageKey(u32));
 
 durable_structs! {
     NodeRecord => NodeRecord {
@@ -31,7 +33,7 @@ durable_structs! {
     }
     NodeFault => NodeFault { at: at_ms, kind: kind, message: message, job: job }
     JudgeNode => JudgeNode { member: member, node: node, ruling: ruling, reason: reason, principal: principal }
-    Hardware => Hardware { driver: driver, signals: signals }
+    Hardware => Hardware { driver: driver, signals: signals, images: images added }
     Driver => Driver { cuda: cuda, version: version }
     NodeSignal => NodeSignal { node: node, message: message, since: since_ms, may_be_old: may_be_old }
     AttemptFaults => AttemptFaults { count: count, recent: recent, ranks: ranks }

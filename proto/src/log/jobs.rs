@@ -1,8 +1,8 @@
 //! Durable forms of job specs.
 
 use muster_model::{
-    Checkpoint, Completion, Constraints, DeviceClaim, GpuChoice, GpuChoices, JobSpec, NodeAffinity,
-    PartitionPolicy, PlacementChoice, PlacementSpec, PodSet, SpotUse, SpreadOver,
+    Added, Checkpoint, Completion, Constraints, DeviceClaim, GpuChoice, GpuChoices, ImageKey, ImageUse,
+    JobSpec, NodeAffinity, PartitionPolicy, PlacementChoice, PlacementSpec, PodSet, SpotUse, SpreadOver,
 };
 
 use super::FieldError;
@@ -80,6 +80,8 @@ impl Durable for Constraints {
             checkpointed_in: self.checkpointed_in.form(),
             pod_traits: self.pod_traits.form(),
             data_versions: self.data_versions.form(),
+            image_key: self.image.key.map(|key| key.0),
+            images_suffice: self.image.suffices,
         })
     }
 
@@ -97,6 +99,7 @@ impl Durable for Constraints {
             checkpointed_in: value("checkpointed_in", form.checkpointed_in)?,
             pod_traits: value("pod_traits", form.pod_traits)?,
             data_versions: value("data_versions", form.data_versions)?,
+            image: Added(ImageUse { key: form.image_key.map(ImageKey), suffices: form.images_suffice }),
         })
     }
 }

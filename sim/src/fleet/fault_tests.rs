@@ -42,7 +42,7 @@ impl Fleet {
     }
 
     fn report_signals(&mut self, signals: &[NodeSignal]) {
-        self.report_nodes(&["m-0", "m-1"], Hardware { driver: None, signals: signals.to_vec() });
+        self.report_nodes(&["m-0", "m-1"], Hardware { signals: signals.to_vec(), ..Hardware::default() });
     }
 
     /// Runs the reconcilers as a new leader does, and returns the unfinished checks.
@@ -234,7 +234,7 @@ fn a_job_waits_for_a_driver_with_its_cuda() {
     let mut fleet = Fleet::of_nodes(1);
     let driver = |cuda, version: &str| Hardware {
         driver: CudaVersion::parse(cuda).map(|cuda| Driver { cuda, version: version.into() }),
-        signals: vec![],
+        ..Hardware::default()
     };
     let mut job = gang("j", 1, 1);
     job["metadata"]["annotations"]["muster.sh/placement-spec"] = json!(r#"{"cuda": "12.4"}"#);

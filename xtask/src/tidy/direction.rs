@@ -19,7 +19,7 @@ pub struct Arrow {
 
 /// Every package of the workspace. The model is the common language, so that all but `consensus` (bytes in, bytes out)
 /// may speak it.
-pub const ARROWS: [Arrow; 35] = [
+pub const ARROWS: [Arrow; 37] = [
     Arrow { from: "muster-commit", to: &[] },
     Arrow { from: "muster-mutant", to: &[] },
     Arrow { from: "muster-model", to: &["muster-mutant"] },
@@ -46,6 +46,8 @@ pub const ARROWS: [Arrow; 35] = [
     Arrow { from: "muster-console", to: &["muster-api"] },
     Arrow { from: "muster-files", to: &["muster-model", "muster-api"] },
     Arrow { from: "muster-tracking", to: &["muster-mutant", "muster-api"] },
+    Arrow { from: "muster-container", to: &["muster-mutant"] },
+    Arrow { from: "muster-images", to: &["muster-mutant", "muster-container"] },
     Arrow { from: "muster-strangers", to: &["muster-mutant"] },
     Arrow { from: "muster-gateway", to: &["muster-mutant", "muster-api", "muster-strangers"] },
     Arrow { from: "muster-proto", to: &["muster-model"] },
@@ -114,6 +116,8 @@ pub const ARROWS: [Arrow; 35] = [
             "muster-proto",
             "muster-member-machine",
             "muster-chaos-inject",
+            "muster-container",
+            "muster-images",
         ],
     },
     Arrow {

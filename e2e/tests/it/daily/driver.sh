@@ -9,7 +9,7 @@ printf 'GPU-%s;NVIDIA L4;%s\n' a 100 b 100 c 0 d 100 >driver/gpus
 python3 -c 'import os; print(max(os.sched_getaffinity(0)))' >driver/cpu
 # The machine may lack user namespaces, which is a problem too.
 muster doctor | tee report || true
-prints 'CUDA 13.0.*shares NVLink with 3.*reports XIDs.*succeeded: CUDA_VISIBLE_DEVICES=0' cat report
+prints 'CUDA 13.0.*shares NVLink with 3.*reports XIDs.*no CDI file.*nvidia-ctk.*succeeded: CUDA_VISIBLE_DEVICES=0' cat report
 
 join box 'pinCpus: true'
 FLAGS=(--cpus 0.1 --grace 1s)

@@ -14,6 +14,11 @@ fn autoscalers_add_whole_gangs_and_keep_no_placeholder() {
 }
 
 #[test]
+fn a_kubelet_gives_the_results_that_members_with_images_give() {
+    passes("images");
+}
+
+#[test]
 fn two_clusters_are_installed_used_and_removed() {
     passes("charts");
 }

@@ -1,5 +1,6 @@
 //! The members file, which lists the members and their resources.
 
+mod images;
 mod site;
 
 use std::collections::BTreeMap;
@@ -14,6 +15,7 @@ use muster_model::{
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+pub use self::images::ImagesEntry;
 use super::defaults;
 use crate::exit::Failure;
 use crate::verbs::typed_yaml;
@@ -73,6 +75,12 @@ pub struct MemberEntry {
     /// Whether pods run only on the CPUs near their GPUs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pin_cpus: bool,
+    /// Set if a `process` member runs pods in their images.
+    #[serde(default, deserialize_with = "images::read", skip_serializing_if = "Option::is_none")]
+    pub images: Option<ImagesEntry>,
+    /// Whether a `process` member enforces limits on CPU and memory.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub limits: bool,
     #[serde(default)]
     pub labels: BTreeMap<String, String>,
     #[serde(default)]
@@ -228,11 +236,35 @@ impl MemberEntry {
             env: BTreeMap::new(),
             team_cache: None,
             pin_cpus: false,
+            images: None,
+            limits: false,
             labels: BTreeMap::new(),
             taints: Vec::new(),
             nodes: Vec::new(),
             is_generated: false,
         }
+    }
+
+    /// Creates the entry of a machine on premises whose agent detects its GPUs.
+    pub fn of_machine(name: &str, site: &str) -> MemberEntry {
+        MemberEntry {
+            name: name.to_owned(),
+            location: Some(LocationEntry {
+                provider: "onprem".to_owned(),
+                region: site.to_owned(),
+                zone: None,
+            }),
+            price_class: Some(PriceClass::OnPrem.word().to_owned()),
+            backend: process(),
+            context: None,
+            ..MemberEntry::of_context(name)
+        }
+    }
+
+    /// Checks the entry as that of a members file.
+    pub fn check(&self) -> Result<(), String> {
+        let in_file = check(std::slice::from_ref(self));
+        in_file.map_err(|reason| reason.trim_start_matches("members[0].").to_owned())
     }
 
     /// Creates the entry for an in-cluster agent, which Pods reach through its Service.

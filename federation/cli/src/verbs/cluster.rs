@@ -1,6 +1,8 @@
 //! `muster cluster`: joins, cordons, drains, taints, revokes and removes members, or declares them lost.
 
+mod host;
 mod remove;
+pub(super) mod site;
 
 use std::time::Duration;
 
@@ -34,8 +36,8 @@ pub struct ClusterArgs {
 
 #[derive(Subcommand)]
 enum ClusterVerb {
-    /// Print the command that joins a machine as member NAME, or the manifests that join a cluster
-    Join(join::JoinArgs),
+    /// Print the command that joins a machine as member NAME or the manifests that join a cluster, or join machines over ssh
+    Join(Box<join::JoinArgs>),
     /// Give a member no new jobs; running jobs continue
     Cordon(Members),
     /// Give a member jobs again
@@ -48,7 +50,7 @@ enum ClusterVerb {
     Taint(TaintArgs),
     /// Refuse a member's certificates from now on; it must join again
     Revoke(Members),
-    /// Drain a member, delete what Muster made there, and revoke it; lists what stays
+    /// Drain a member or all machines of a site, delete what Muster made there, and revoke it; lists what stays
     Remove(remove::RemoveArgs),
     /// Declare that nothing runs on a member any more, so that its jobs may start elsewhere
     DeclareLost(LostArgs),
@@ -117,7 +119,7 @@ struct LostArgs {
 /// Runs a verb about members.
 pub async fn run(args: ClusterArgs) -> anyhow::Result<Exit> {
     match args.verb {
-        ClusterVerb::Join(args) => join::run(args).await,
+        ClusterVerb::Join(args) => join::run(*args).await,
         ClusterVerb::Cordon(members) => cordon(&members, true).await,
         ClusterVerb::Uncordon(members) => cordon(&members, false).await,
         ClusterVerb::Drain(args) => drain_and_wait(&args).await,
@@ -233,6 +235,11 @@ fn known(reply: &Reply, name: &str) -> Result<(), Failure> {
         StatusCode::NOT_FOUND => Err(unknown(name)),
         _ => reply.json().map(|_| ()),
     }
+}
+
+fn is_ready(cluster: &Value) -> bool {
+    let mut conditions = cluster["status"]["conditions"].as_array().into_iter().flatten();
+    conditions.any(|it| it["type"] == "Ready" && it["status"] == "True")
 }
 
 fn unknown(name: &str) -> Failure {

@@ -4,13 +4,14 @@ use std::path::PathBuf;
 
 use anyhow::Context;
 use clap::Args;
-use muster_member_agent::doctor::{Finding, examine_cluster, examine_machine};
-use muster_member_agent::{Access, ShimCommand};
+use muster_member_agent::doctor::{Containers, Finding, examine_cluster, examine_machine};
+use muster_member_agent::{Access, ImageSettings, ShimCommand};
 use serde_json::json;
 
 use super::grid::grid;
 use super::output::DataFormat;
 use super::screen::{self, harmless};
+use crate::agent::read_entry;
 use crate::exit::{Exit, Failure};
 
 /// Arguments of `muster doctor`.
@@ -25,9 +26,12 @@ pub struct DoctorArgs {
     /// Namespace of the cluster in which the job runs
     #[arg(short, long, default_value = "default", requires = "kube")]
     namespace: String,
-    /// Image of the job on the cluster; it needs a shell
-    #[arg(long, default_value = "debian:stable-slim", requires = "kube")]
-    image: String,
+    /// Image of the job, which needs a shell; on this machine it also turns images on [default: debian:stable-slim]
+    #[arg(long)]
+    image: Option<String>,
+    /// Examine this machine with the images and limits of this entry of a members file
+    #[arg(long, value_name = "FILE", conflicts_with = "kube")]
+    members_entry: Option<PathBuf>,
     /// Output format
     #[arg(short, long, value_enum)]
     output: Option<DataFormat>,
@@ -50,13 +54,19 @@ pub async fn run(args: DoctorArgs) -> anyhow::Result<Exit> {
 }
 
 async fn examine(args: &DoctorArgs) -> anyhow::Result<Vec<Finding>> {
-    let state = tempfile::Builder::new().prefix("muster-doctor").tempdir().context("a temporary folder")?;
+    let state = temporary_folder().context("a temporary folder")?;
+    let image = args.image.as_deref().unwrap_or("debian:stable-slim");
     let Some(context) = &args.kube else {
+        let entry = args.members_entry.as_deref().map(read_entry).transpose()?;
+        let extras = entry.map(|entry| entry.extras()).transpose()?.unwrap_or_default();
+        let images = extras.images.or_else(|| args.image.is_some().then(ImageSettings::default));
+        let wanted = Containers { images, has_limits: extras.has_limits, image: image.to_owned() };
         let program = std::env::current_exe().context("this executable's own path")?;
         return Box::pin(examine_machine(
             state.path(),
             ShimCommand { program, args: vec!["shim".into()] },
             None,
+            wanted,
         ))
         .await;
     };
@@ -64,8 +74,15 @@ async fn examine(args: &DoctorArgs) -> anyhow::Result<Vec<Finding>> {
         kubeconfig: args.kubeconfig.clone(),
         context: Some(context.clone()).filter(|it| !it.is_empty()),
     };
-    let examined = Box::pin(examine_cluster(state.path(), &access, &args.namespace, &args.image)).await;
+    let examined = Box::pin(examine_cluster(state.path(), &access, &args.namespace, image)).await;
     examined.map_err(|error| Failure::input(format!("--kube: {error:#}")).into())
+}
+
+/// An image needs a disk, and `/tmp` is often in memory.
+fn temporary_folder() -> std::io::Result<tempfile::TempDir> {
+    let mut builder = tempfile::Builder::new();
+    builder.prefix("muster-doctor");
+    builder.tempdir_in(std::env::var_os("TMPDIR").unwrap_or("/var/tmp".into())).or_else(|_| builder.tempdir())
 }
 
 fn versions() -> Finding {

@@ -1,17 +1,18 @@
 //! `muster cluster join`: prints the command that joins a machine, or the manifests that run the agent inside a
 //! cluster.
 
-use std::net::IpAddr;
+use std::io::IsTerminal;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use http::Uri;
 use muster_api::members::{JoinToken, JoinTokenRequest};
 use muster_api::routes;
 use serde_json::{Value, json};
 
+use super::cluster::site::{Site, SiteArgs};
 use super::hub::HubArgs;
+use super::join_token::{check_reach, pin};
 use super::logs::parse_duration;
 use super::output::to_yaml;
 use super::screen;
@@ -37,14 +38,19 @@ const IMAGE: &str = "image: muster\n";
 /// Arguments of `muster cluster join`.
 #[derive(Args)]
 pub struct JoinArgs {
-    /// Name of the new member
+    /// Name of the new member, or with --ssh of the site
     #[arg(value_name = "NAME")]
     name: String,
     /// Print manifests for `kubectl apply -f -` on the joining cluster; IMAGE needs `muster` on its PATH
-    #[arg(long, value_name = "IMAGE")]
+    #[arg(long, value_name = "IMAGE", group = "installer")]
     kubernetes: Option<String>,
-    /// With --kubernetes: the member's entry of a members file, as YAML or JSON [default: on premises, at a site of its name]
-    #[arg(long, value_name = "FILE", requires = "kubernetes")]
+    #[command(flatten)]
+    site: SiteArgs,
+    /// Run jobs in their images on the joining machines
+    #[arg(long, conflicts_with = "kubernetes")]
+    images: bool,
+    /// With --kubernetes or --ssh: the member's entry of a members file, as YAML or JSON [default: on premises, at a site of its name]
+    #[arg(long, value_name = "FILE", requires = "installer")]
     members_entry: Option<PathBuf>,
     /// With --kubernetes: print values for the Helm chart `deploy/charts/muster-agent` instead of manifests
     #[arg(long, requires = "kubernetes")]
@@ -68,6 +74,17 @@ pub struct JoinArgs {
 
 /// Creates a join token and prints the command, manifests or Helm values that use it.
 pub async fn run(args: JoinArgs) -> anyhow::Result<Exit> {
+    if !args.site.ssh.is_empty() {
+        let entry = args.members_entry.as_deref().map(read_entry).transpose()?;
+        let site = Site {
+            api: args.hub.api()?,
+            name: &args.name,
+            args: &args.site,
+            entry,
+            turns_images_on: args.images,
+        };
+        return Box::pin(site.join()).await;
+    }
     let entry = match (&args.members_entry, &args.kubernetes) {
         (Some(file), _) => {
             let entry = read_entry(file)?;
@@ -89,8 +106,13 @@ pub async fn run(args: JoinArgs) -> anyhow::Result<Exit> {
                 Agents { name, image: &image, replicas: *replicas, namespaces, entry: &entry, cloud };
             if args.values { way.values(&agents)? } else { way.manifests(&agents)? }
         }
-        _ => way.line(&args.name),
+        _ => way.line(&args.name, args.images),
     })?;
+    if args.kubernetes.is_none() && !args.images && std::io::stderr().is_terminal() {
+        screen::warn(
+            "add --images to run jobs in their images; `muster doctor` on the machine shows whether that works",
+        );
+    }
     Ok(Exit::Done)
 }
 
@@ -210,19 +232,19 @@ struct Way<'a> {
 
 impl Way<'_> {
     fn of(made: &JoinToken) -> Way<'_> {
-        let pin = format!("sha256:{}", made.ca_pin.strip_prefix("sha256:").unwrap_or(&made.ca_pin));
-        Way { url: &made.url, token: &made.token, pin }
+        Way { url: &made.url, token: &made.token, pin: pin(made) }
     }
 
-    fn line(&self, name: &str) -> String {
+    fn line(&self, name: &str, has_images: bool) -> String {
         let Way { url, token, pin } = self;
-        format!("muster agent --join {url} --name {name} --token {token} --ca-pin {pin}\n")
+        let images = if has_images { " --images" } else { "" };
+        format!("muster agent --join {url} --name {name} --token {token} --ca-pin {pin}{images}\n")
     }
 
     /// Renders the manifests and the Secret with the token. Anyone who reads a still valid token can join under this
     /// name.
     fn manifests(&self, agents: &Agents<'_>) -> Result<String, Failure> {
-        self.check_reach()?;
+        check_reach(self.url, "cluster")?;
         let secret = json!({
             "apiVersion": "v1",
             "kind": "Secret",
@@ -237,7 +259,7 @@ impl Way<'_> {
 
     /// Renders the Helm values, from which the chart creates the same Secret.
     fn values(&self, agents: &Agents<'_>) -> Result<String, Failure> {
-        self.check_reach()?;
+        check_reach(self.url, "cluster")?;
         let join = json!({
             "member": agents.name, "hub": self.url, "caPin": self.pin, "token": self.token, "entry": agents.entry,
         });
@@ -249,20 +271,6 @@ impl Way<'_> {
             values["notices"] = json!({"cloud": cloud});
         }
         to_yaml(&values)
-    }
-
-    /// Rejects a hub URL that is reachable only over loopback.
-    fn check_reach(&self) -> Result<(), Failure> {
-        let url = self.url.parse::<Uri>().ok();
-        let host = url.as_ref().and_then(Uri::host).map(|host| host.trim_matches(['[', ']']));
-        let is_local = |host: &str| host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
-        if host.is_none_or(is_local) {
-            return Err(Failure::negative(format!(
-                "no cluster reaches the hub at {}: start it with `muster up --listen ADDRESS`, an address of its machine",
-                self.url
-            )));
-        }
-        Ok(())
     }
 }
 
@@ -277,7 +285,7 @@ mod tests {
             let made = sample(json!({"token": "t", "caPin": pin, "url": "https://10.0.0.1:7451"}));
             let want =
                 "muster agent --join https://10.0.0.1:7451 --name site-a --token t --ca-pin sha256:ab12\n";
-            assert_eq!(Way::of(&made).line("site-a"), want);
+            assert_eq!(Way::of(&made).line("site-a", false), want);
         }
         let refused = serde_json::from_value::<JoinToken>(json!({"token": "t", "url": "u"})).unwrap_err();
         assert!(refused.to_string().contains("caPin"));

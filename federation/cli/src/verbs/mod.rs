@@ -49,6 +49,7 @@ pub mod idle_flags;
 mod import;
 mod inspect;
 mod join;
+mod join_token;
 mod kinds;
 pub mod kubeconfig;
 mod logs;

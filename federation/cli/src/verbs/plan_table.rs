@@ -3,7 +3,7 @@
 use comfy_table::{Attribute, Cell, CellAlignment, Color, ContentArrangement, Table};
 use muster_api::Verbatim;
 use muster_api::plan::{ClusterPlan, JobPlan, PriceLine, Split, SplitPart};
-use muster_api::words::{CostKind, Verdict};
+use muster_api::words::{CostKind, ImageSupport, Verdict};
 use muster_model::BUILT_IN_SOURCE;
 
 use super::grid::{grid, pairs};
@@ -56,10 +56,30 @@ fn one(job: &JobPlan, page: Page) -> String {
     if !job.clusters.is_empty() {
         out.push_str(&table(&job.clusters, job.chosen.as_deref(), page));
     }
+    out.push_str(&image(&job.clusters));
     for cluster in job.clusters.iter().filter(|cluster| !cluster.notes.is_empty()) {
         out.push_str(&format!("On {}: {}.\n", harmless(&cluster.name), harmless(&cluster.notes.join("; "))));
     }
     out
+}
+
+/// Says which clusters run the job's image. If none does, the hub's warning has said so.
+fn image(clusters: &[ClusterPlan]) -> String {
+    let names = |support: ImageSupport| -> Vec<String> {
+        let with = clusters.iter().filter(|cluster| cluster.image.as_ref() == Some(&support));
+        with.map(|cluster| harmless(&cluster.name)).collect()
+    };
+    let groups = [
+        ("is cached on", names(ImageSupport::Cached)),
+        ("runs on", names(ImageSupport::Runs)),
+        ("is ignored on", names(ImageSupport::Ignored)),
+    ];
+    if groups[..2].iter().all(|(_, names)| names.is_empty()) {
+        return String::new();
+    }
+    let filled = groups.iter().filter(|(_, names)| !names.is_empty());
+    let parts: Vec<String> = filled.map(|(words, names)| format!("{words} {}", names.join(", "))).collect();
+    format!("The image {}.\n", parts.join("; it "))
 }
 
 /// Shows the division of independent pods, unless all of them fit on one cluster.

@@ -18,7 +18,8 @@ use std::process::Command;
 use clap::Args;
 use http::Method;
 
-use self::remote::{Remote, quoted};
+use self::remote::Remote;
+pub(super) use self::remote::quoted;
 use super::hub::HubArgs;
 use super::pick::{JobName, WORK, WorkKind};
 use super::{exec, screen};

@@ -7,8 +7,8 @@ use muster_kubeapi::kinds::{StoredKind, admit, downgrade};
 use muster_kubeapi::pod_security::restrict;
 use muster_leader::Reading;
 use muster_model::{
-    Answer, Canary, Command, Delete, Key, Kind, Object, Precondition, Principal, Propagation, PutMode,
-    Rejection, Uid, kinds,
+    Answer, Canary, Command, Delete, ImageUse, Key, Kind, Object, Precondition, Principal, Propagation,
+    PutMode, Rejection, Uid, kinds,
 };
 use serde_json::{Value, json};
 use tokio::time::timeout;
@@ -100,10 +100,14 @@ fn manifest(canary: &Canary) -> Value {
     let mut pod = json!({"restartPolicy": "Never", "terminationGracePeriodSeconds": 0, "tolerations": tolerations, "containers": [container]});
     // A member's cluster may enforce this level even if the hub's namespace does not.
     restrict(&mut pod);
+    let mut template = json!({"spec": pod});
+    if canary.image.is_none() {
+        template["metadata"]["annotations"][ImageUse::ANNOTATION] = json!(ImageUse::UNNAMED);
+    }
     json!({
         "metadata": {"annotations": {"muster.sh/placement-spec": r#"{"partitionPolicy":"DuplicateOk"}"#}},
         // These limits remove a canary whose leader is gone.
-        "spec": {"activeDeadlineSeconds": lifetime_s, "ttlSecondsAfterFinished": 60, "template": {"spec": pod}},
+        "spec": {"activeDeadlineSeconds": lifetime_s, "ttlSecondsAfterFinished": 60, "template": template},
     })
 }
 

@@ -343,6 +343,7 @@ impl Cycle<'_> {
             quote: Some(quote),
             policy: Some(offer.policy),
             notes,
+            image: demand.image_support(member.cluster()),
             rejected,
         };
         (score, report)
@@ -431,6 +432,7 @@ fn refused(name: &MemberName, reason: Rejected) -> (Option<Score>, ClusterReport
             quote: None,
             policy: None,
             notes: Vec::new(),
+            image: None,
             rejected: Some(reason),
         },
     )

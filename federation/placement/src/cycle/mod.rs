@@ -459,6 +459,8 @@ fn rank_of(demand: &Demand, member: &Member, offer: &Offer, crowding: Crowding) 
             && offer.quote.data.iter().any(|need| need.fetch.is_some()),
         class: member.cluster().spec.price_class,
         apart: offer.apart,
+        lacks_image: demand.image_support(member.cluster()) != Some(muster_model::ImageSupport::Cached)
+            || muster_model::mutant!(cached_images_do_not_count),
     }
 }
 

@@ -227,6 +227,8 @@ fn runs_template(demand: &Demand, member: &Member) -> Result<(), Rejected> {
         return Ok(());
     }
     match (&constraints.needs_kubernetes, &constraints.needs_mounts) {
+        (Some(_), _) if constraints.image.suffices && cluster.has(Capability::Images) => Ok(()),
+        (Some(why), _) if constraints.image.suffices => Err(Rejected::NeedsImages(Arc::clone(why))),
         (Some(why), _) => Err(Rejected::NeedsKubernetes(Arc::clone(why))),
         (None, Some(field)) if !cluster.status.can_fence => Err(Rejected::CannotMount(Arc::clone(field))),
         (None, _) => Ok(()),
@@ -329,7 +331,10 @@ fn supports_files(demand: &Demand, member: &Member) -> Result<(), Rejected> {
         return Err(Rejected::NoJobFiles(Arc::clone(refusal)));
     }
     let depends_on_image = demand.spec.checkpoint_dir().is_some_and(|dir| dir.depends_on_image);
-    if depends_on_image && member.cluster().has(Capability::Images) {
+    // A machine that runs images pulls them itself, and so knows their working folders.
+    let is_cluster =
+        member.cluster().has(Capability::Images) && member.cluster().has(Capability::AllPodFields);
+    if depends_on_image && is_cluster {
         return Err(Rejected::CheckpointDirInImage);
     }
     Ok(())

@@ -23,6 +23,8 @@ pub struct Rank {
     pub class: PriceClass,
     /// Whether pods that prefer one topology domain may be spread over several.
     pub apart: bool,
+    /// Whether the member is not known to have the job's image.
+    pub lacks_image: bool,
 }
 
 /// The number of replicas that one interruption could take together with a new one.

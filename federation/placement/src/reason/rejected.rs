@@ -54,6 +54,8 @@ pub enum Rejected {
     NodeAffinity(Vec<Requirement>),
     /// The process backend cannot run a field of the pod template: the field and the reason.
     NeedsKubernetes(Arc<str>),
+    /// The member runs commands without their images, which the job needs for this reason.
+    NeedsImages(Arc<str>),
     /// The machine permits no mount namespaces, which this field needs.
     CannotMount(Arc<str>),
     /// A PersistentVolumeClaim of the job is bound to another member.
@@ -302,6 +304,7 @@ impl Rejected {
             | Rejected::NodeLabels(_)
             | Rejected::NodeAffinity(_)
             | Rejected::NeedsKubernetes(_)
+            | Rejected::NeedsImages(_)
             | Rejected::CannotMount(_)
             | Rejected::VolumeElsewhere { .. }
             | Rejected::Taint(_)

@@ -56,6 +56,11 @@ pub struct LowestPrices {
 }
 
 impl Demand {
+    /// Returns how a member treats the job's image, if the job has one.
+    pub(crate) fn image_support(&self, member: &muster_model::Cluster) -> Option<muster_model::ImageSupport> {
+        member.image_support(self.spec.constraints.image.key?)
+    }
+
     /// Resolves the objects that a job references in its namespace.
     pub fn new(view: &View, namespace: &str, spec: &Arc<JobSpec>) -> Result<Demand, Rejected> {
         let mut options = match &spec.placement {

@@ -58,12 +58,32 @@ fn jobs_wait_for_a_member_that_can_run_their_template() {
     assert_eq!(nodes(MACHINES, "1x1 mounts").len(), 1);
     assert_eq!(nodes(&format!("{CLUSTER} nofence"), "1x1 kubernetes mounts").len(), 1);
     expect![[r#"
-        no cluster can ever take it as it is; m: runs processes, not containers, and volumes[0] is a volume of type nfs
+        no cluster can ever take it as it is; m: is no Kubernetes cluster, and volumes[0] is a volume of type nfs
         m: change that field, or join a Kubernetes cluster"#]].assert_eq(&why(MACHINES, "1x1 kubernetes"));
     expect![[r#"
         no cluster can ever take it as it is; m: permits no mount namespaces, which volumeMounts[0] needs
         m: run its agent as root, or remove the mount"#]]
     .assert_eq(&why(&unprivileged, "1x1 mounts"));
+}
+
+#[test]
+fn a_job_goes_where_its_image_runs_and_among_equals_where_it_is() {
+    let with_images = format!("{MACHINES} images=other");
+    assert!(nodes(MACHINES, "1x1 entrypoint").is_empty() && nodes(&with_images, "1x1 kubernetes").is_empty());
+    assert_eq!(nodes(&with_images, "1x1 entrypoint").len(), 1);
+
+    let chosen = |second: &str| {
+        let members = format!(
+            "member a onPrem onprem/berlin 1*4xL4 images=other\n member b {second} 1*4xL4 images=torch"
+        );
+        world(&format!("{members}\n job j 1x1 image=docker.io/library/torch"))
+            .explain("j")
+            .chosen
+            .unwrap()
+            .to_string()
+    };
+    assert_eq!(chosen("onPrem onprem/berlin"), "b");
+    assert_eq!(chosen("onDemand aws/us-east-1"), "a");
 }
 
 #[test]
@@ -112,6 +132,7 @@ fn mutants_are_caught_by_the_rules_above() {
     muster_model::mutants::assert_each_is_caught(&[
         ("node_affinity_ignored", required_affinity_holds_for_every_operator_and_label),
         ("refused_templates_are_placed", jobs_wait_for_a_member_that_can_run_their_template),
+        ("cached_images_do_not_count", a_job_goes_where_its_image_runs_and_among_equals_where_it_is),
         ("spot_jobs_are_kept", jobs_without_a_policy_are_fenced_on_spot_members),
     ]);
 }

@@ -3,7 +3,7 @@
 //! ```text
 //!  member NAME onPrem|onDemand|spot PROVIDER/REGION[/ZONE] NODES.. [cordoned lapsed cut unheard unjoined nofence nodata kube process deleting]
 //!                                   [label:K=V] [taint:K=V:EFFECT] [nodes:K=V:POSITIONS] [oldagent nofiles] [pods=N] [drained=OWNER,..]
-//!                                   [disk=NAME] [podCopy=MIB]
+//!                                   [disk=NAME] [podCopy=MIB] [images=CACHED]
 //!                                   NODES = COUNT*GPUSxMODEL[@TAKEN] | COUNT*cpuCORES
 //!  price PLACE MODEL ON_DEMAND [spot=USD] [int=INTERRUPTIONS_MILLI]
 //!  egress FROM TO PER_GIB MBPS
@@ -13,6 +13,7 @@
 //!  job NAME PODSxGPUS [PODSxGPUS] [cpu=CORES] [model=M] [node:K=V] [above:K=N] [same:K] [near:K] [tol=KEY] [active=S] [place=NAME] OPTIONS..
 //!           [on=TERM|TERM].. [kubernetes mounts old suspend resized namesake] [grace=MINUTES]    TERM = K=V,V&K!=V; one `on=` for each pod set
 //!           [of=COMPLETIONS] [spread=Cluster|Clusters]    independent pods
+//!           [image=NAME] [entrypoint]
 //!  OPTIONS = spot=U max=USD for=MINUTES deadline=MINUTES ckpt=MINUTES restart=MINUTES
 //!            policy=P fence=S data=NAME,.. sel:K=V gpus=any|ordered:M[:N],..
 //!            ckptGiB=N store=REGION ran=REGION    size and region of the checkpoint; the region of the first run
@@ -203,7 +204,18 @@ fn cluster(words: &[&str]) -> Status {
         can_fence: !words.contains(&"nofence"),
         agent_level: AgentLevel(if words.contains(&"oldagent") { 0 } else { level::FEATURE_LEVEL }),
         data_refusal: DataRefusal(if words.contains(&"nodata") { "no volume".into() } else { "".into() }),
-        capabilities: muster_model::Added::default(),
+        capabilities: muster_model::Added(match option(words, "images=") {
+            Some(_) => {
+                muster_model::Backend::Process.capabilities().with(muster_model::Capability::Images, true)
+            }
+            None => muster_model::Capabilities::default(),
+        }),
+        hardware: muster_model::Added(Arc::new(muster_model::Hardware {
+            images: muster_model::Added(Vec::from_iter(
+                option(words, "images=").map(muster_model::ImageKey::of),
+            )),
+            ..Default::default()
+        })),
         file_support: muster_model::FileSupport {
             refusal: if words.contains(&"nofiles") { "simulated".into() } else { "".into() },
             disk: option(words, "disk=").unwrap_or_default().into(),
@@ -334,7 +346,14 @@ fn constraints(words: &[&str]) -> Constraints {
     Constraints {
         checkpointed_in: option(words, "ran=").map(|text| Arc::new(place(text))),
         affinities: words.iter().filter_map(|word| word.strip_prefix("on=")).map(affinity).collect(),
-        needs_kubernetes: words.contains(&"kubernetes").then(|| "volumes[0] is a volume of type nfs".into()),
+        needs_kubernetes: match (words.contains(&"kubernetes"), words.contains(&"entrypoint")) {
+            (true, _) => Some("volumes[0] is a volume of type nfs".into()),
+            (false, needs_image) => needs_image.then(|| "containers[0].command is missing".into()),
+        },
+        image: muster_model::Added(muster_model::ImageUse {
+            key: option(words, "image=").map(muster_model::ImageKey::of),
+            suffices: words.contains(&"entrypoint"),
+        }),
         needs_mounts: words.contains(&"mounts").then(|| "volumeMounts[0]".into()),
         fenced_on_spot: !words.contains(&"old"),
         independent: option(words, "of=").is_some(),

@@ -56,6 +56,10 @@ pub struct PodExtras {
     pub team_cache: crate::backend::TeamCache,
     /// The Docker configuration that pulls the helpers' image.
     pub pull_secret: Option<PathBuf>,
+    /// Set if a process member runs pods in their images.
+    pub images: Option<crate::backend::process::ImageSettings>,
+    /// Whether a process member enforces limits on CPU and memory.
+    pub has_limits: bool,
 }
 
 /// Runs pods on a cluster. Clones share everything.

@@ -178,7 +178,7 @@ fn notices(places: &[String], nodes: &BTreeMap<String, NodeView>) -> Notices {
 
 fn hardware(places: &[String], nodes: &BTreeMap<String, NodeView>) -> Arc<Hardware> {
     let of_place = |(node, name)| Some(NodeSignal { node, ..nodes.get::<String>(name)?.signal.clone()? });
-    Arc::new(Hardware { driver: None, signals: (0..).zip(places).filter_map(of_place).collect() })
+    Arc::new(Hardware { signals: (0..).zip(places).filter_map(of_place).collect(), ..Hardware::default() })
 }
 
 /// The labels of the Nodes at these places.

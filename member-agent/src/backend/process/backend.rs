@@ -1,5 +1,6 @@
 //! The process backend: folders and shims behind the [`Backend`] trait.
 
+mod prepare;
 mod stop;
 
 use std::collections::BTreeMap;
@@ -14,50 +15,43 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use muster_files::live::Folder;
-use muster_model::{Capabilities, Capability};
-use nix::sched::{CpuSet, sched_getaffinity, sched_setaffinity};
+use muster_model::{Capabilities, Capability, ImageKey};
+use nix::sched::sched_setaffinity;
 use nix::unistd::Pid;
 use tokio::io::AsyncWriteExt;
 
+use self::prepare::Prepared;
 use super::changes::ChangeWatch;
 use super::containers::named_container;
-use super::disk::{self, DiskWatch};
+use super::disk::DiskWatch;
 use super::environment::inherited;
 use super::files;
 use super::gang_ports::{GangPorts, Port};
+use super::images::{ImageSettings, Images};
+use super::limits::{self, Enforcement};
 use super::observation::{containers, exit_record, has_ended_for_good, observe, pod_has_ended};
 use super::probers::Probers;
 use super::team_caches::TeamCaches;
-use super::template::{self, ContainerPlan, Machine, PodPlan};
 use super::users::{UidRange, Users};
-use crate::backend::error::check_pod_security;
 use crate::backend::folder::{PodFolders, system};
 use crate::backend::log_stream::{Following, stream_log};
 use crate::backend::open_pods::OpenPods;
 use crate::backend::{
     Backend, BackendError, Exec, ExecOptions, LogOptions, LogStream, ObservedPod, PodFolder, PodId, PodSpec,
-    PodState, Started, Stop, team_cache,
+    PodState, Started, Stop,
 };
 use crate::shim::client;
-use crate::shim::clock::{Clock, SystemClock};
-use crate::shim::confidential::Confidential;
-use crate::shim::deadline::{Deadline, Due, FenceGrant};
+use crate::shim::deadline::FenceGrant;
 use crate::shim::descriptors::{close_others_on_exec, keep_on_exec};
-use crate::shim::identity::boot_id;
 use crate::shim::isolation::{Isolation, IsolationRequest, probe};
 use crate::shim::protocol::{Refusal, Reply, Request};
 use crate::shim::record::ExitReason;
-use crate::shim::server::Server;
-use crate::shim::spec::{ContainerSpec, DiskLimits, LOG_FILE, ResourceLimits, SHIM_FILE, ShimSpec};
+use crate::shim::spec::{SHIM_FILE, ShimSpec};
 
 /// How long a launcher may take: it waits for one exec.
 const LAUNCH_PATIENCE: Duration = Duration::from_secs(30);
 /// How long a shim may take to answer.
 pub(super) const ANSWER_PATIENCE: Duration = Duration::from_secs(2);
-/// Open file limit, enough for common training programs. Capped at the current hard limit.
-const OPEN_FILES: u64 = 1 << 20;
-const FULL_CACHE: &str = "the namespace's cache is full, so this pod has an empty one; it is emptied when its pods have ended, and \
-                          teamCache.size in the member's entry sets its size";
 
 /// How to run a shim: `program args... --dir DIR`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,6 +75,10 @@ pub struct ProcessConfig {
     pub uid_range: Option<UidRange>,
     /// The limit of each namespace's cache.
     pub team_cache_bytes: u64,
+    /// Set if pods run in their images.
+    pub images: Option<ImageSettings>,
+    /// Whether limits on CPU and memory are to hold.
+    pub has_limits: bool,
 }
 
 impl ProcessConfig {
@@ -102,6 +100,8 @@ pub struct ProcessBackend {
     pub(super) probers: Probers,
     users: Option<Users>,
     caches: Arc<TeamCaches>,
+    images: Option<Arc<Images>>,
+    limits: Enforcement,
     pub(super) disk: DiskWatch,
     pub(super) open: OpenPods,
 }
@@ -121,16 +121,25 @@ impl ProcessBackend {
         let users = config.uid_range.map(|range| Users::open(range, &config.state, isolation)).transpose()?;
         let caches = TeamCaches::new(&config.state, config.team_cache_bytes)
             .map_err(system("resolve the state folder"))?;
+        let images = config.images.clone().map(|settings| Images::open(settings, &config.state)).transpose();
+        let images = images.map_err(|error| BackendError::NoImages(format!("{error:#}")))?.map(Arc::new);
+        let limits = Enforcement::new(config.has_limits);
+        if let Enforcement::Impossible(reason) = &limits {
+            tracing::warn!(reason, "limits on CPU and memory do not hold");
+        }
         for pod in folders.list()? {
             let dir = folders.of(&pod);
             if matches!(exit_record(&dir), Ok(None))
                 && let Ok(spec) = ShimSpec::read(&dir)
             {
                 caches.adopt(&pod, &spec.pod.namespace, &spec.datasets);
+                images.iter().for_each(|images| images.pulls.adopt(&pod, &spec));
             }
         }
         Ok(ProcessBackend {
             caches: Arc::new(caches),
+            images,
+            limits,
             users,
             config,
             folders,
@@ -158,7 +167,11 @@ impl ProcessBackend {
 
     async fn start_pod(&self, pod: PodSpec) -> Result<Started, BackendError> {
         let id = pod.id.clone();
-        let prepared = self.blocking(move |backend| backend.prepare(pod)).await;
+        let pulled = match self.images.as_ref().filter(|images| images.apply_to(&pod)) {
+            Some(images) => Some(images.pulls.get(&pod).await?),
+            None => None,
+        };
+        let prepared = self.blocking(move |backend| backend.prepare(pod, pulled)).await;
         let prepared = prepared.inspect_err(|_| self.caches.leave(&id))?;
         let dir = &prepared.dir;
         let started_before = dir.join(SHIM_FILE).exists() || exit_record(dir)?.is_some();
@@ -169,119 +182,6 @@ impl ProcessBackend {
         match not_run.map(|exit| exit.reason) {
             Some(ExitReason::Fenced) => Err(BackendError::TooLate(id)),
             _ => Ok(Started { warnings: prepared.warnings }),
-        }
-    }
-
-    /// Creates the pod's folder and spec. Keeps those of an earlier start with the same id.
-    fn prepare(&self, mut pod: PodSpec) -> Result<Prepared, BackendError> {
-        let (ports, servers) = self.reserve_ports(&mut pod)?;
-        let work = self.folders.work(&pod.id);
-        let cache = self.give_cache(&mut pod)?;
-        files::add_to_template(&mut pod, &work);
-        let pod = &pod;
-        let mut inherited = self.inherited.clone();
-        if self.users.is_some() {
-            // The user has no entry in /etc/passwd, and cannot enter the agent's home.
-            inherited.insert("HOME".to_owned(), work.to_string_lossy().into_owned());
-            inherited
-                .extend(["USER", "LOGNAME"].map(|name| (name.to_owned(), pod.identity.namespace.clone())));
-        }
-        let machine = Machine { inherited: &inherited, work: &work, can_mount: self.isolation.can_fence() };
-        let mut plan = template::read(pod, &machine)?;
-        if cache.as_ref().is_some_and(|cache| cache.starts_with(files::scratch(&work))) {
-            plan.warnings.push(FULL_CACHE.to_owned());
-        }
-        let (warnings, confidential) =
-            (std::mem::take(&mut plan.warnings), std::mem::take(&mut plan.confidential));
-        if let Ok(dir) = self.folders.existing(&pod.id) {
-            self.open.add(&pod.id);
-            return Ok(Prepared { dir, warnings, confidential, ports, cpus: pinned_cpus(pod) });
-        }
-        check_pod_security(pod)?;
-        if pod.fence.is_some_and(|grant| is_due(grant, plan.grace_ms)) {
-            return Err(BackendError::TooLate(pod.id.clone()));
-        }
-        if let Some(pod_files) = &pod.files {
-            files::create(pod_files, &work)?;
-        }
-        for container in plan.containers.iter().filter(|container| container.working_dir.starts_with(&work)) {
-            std::fs::create_dir_all(&container.working_dir).map_err(system("make the working folder"))?;
-        }
-        let mut spec = self.shim_spec(pod, plan, servers, !confidential.is_empty())?;
-        spec.datasets.extend(cache);
-        let dir = self.folders.create(&pod.id, &spec)?;
-        self.open.add(&pod.id);
-        Ok(Prepared { dir, warnings, confidential, ports, cpus: pinned_cpus(pod) })
-    }
-
-    /// Returns the folder of the pod's cache, if it wants one. A cache that cannot be used costs time, but fails no job.
-    fn give_cache(&self, pod: &mut PodSpec) -> Result<Option<PathBuf>, BackendError> {
-        if !team_cache::is_wanted(pod) {
-            return Ok(None);
-        }
-        let shared = self.caches.enter(&pod.id, &pod.identity.namespace, self.user_of(pod)?);
-        let shared =
-            shared.inspect_err(|error| tracing::warn!(pod = %pod.id, %error, "cannot use the cache"));
-        let folder = shared
-            .unwrap_or_default()
-            .unwrap_or_else(|| files::scratch(&self.folders.work(&pod.id)).join("cache"));
-        std::fs::create_dir_all(&folder).map_err(system("make the pod's cache"))?;
-        team_cache::announce(pod, &folder.to_string_lossy());
-        Ok(Some(folder))
-    }
-
-    fn user_of(&self, pod: &PodSpec) -> Result<Option<u32>, BackendError> {
-        self.users.as_ref().map(|users| users.uid_of(&pod.identity.namespace)).transpose()
-    }
-
-    fn shim_spec(
-        &self,
-        pod: &PodSpec,
-        plan: PodPlan,
-        servers: Vec<Server>,
-        is_confidential: bool,
-    ) -> Result<ShimSpec, BackendError> {
-        let is_single = plan.containers.len() == 1;
-        let default_limit = || disk::default_limit(&self.config.state).map_err(system("look at the disk"));
-        let pod_bytes = plan.limits.pod_bytes.map_or_else(default_limit, Ok)?;
-        let user = self.user_of(pod)?;
-        Ok(ShimSpec {
-            version: ShimSpec::VERSION,
-            pod: pod.identity.clone(),
-            boot_id: boot_id().map_err(system("read the boot id"))?,
-            containers: plan
-                .containers
-                .into_iter()
-                .map(|plan| self.container_spec(plan, is_single, user))
-                .collect(),
-            grace_ms: plan.grace_ms,
-            fence: pod.fence,
-            isolation: self.config.isolation,
-            restart: plan.restart,
-            volumes: plan.volumes,
-            is_confidential,
-            servers,
-            disk: DiskLimits { pod_bytes: Some(pod_bytes), ..plan.limits },
-            active_deadline_ms: plan.active_deadline_ms,
-            datasets: pod.data.iter().map(|data| data.files.clone()).collect(),
-        })
-    }
-
-    fn container_spec(&self, plan: ContainerPlan, is_single: bool, user: Option<u32>) -> ContainerSpec {
-        let log = if is_single { LOG_FILE.to_owned() } else { format!("{LOG_FILE}-{}", plan.name) };
-        ContainerSpec {
-            log: PathBuf::from(log),
-            name: plan.name,
-            argv: plan.argv,
-            env: plan.env,
-            working_dir: plan.working_dir,
-            limits: ResourceLimits { core_bytes: 0, open_files: OPEN_FILES },
-            log_cap_bytes: self.config.log_cap_bytes,
-            role: plan.role,
-            mounts: plan.mounts,
-            input: plan.input,
-            tty: plan.tty,
-            user,
         }
     }
 
@@ -346,13 +246,22 @@ impl ProcessBackend {
     }
 
     fn remove_pod(&self, pod: &PodId) -> Result<(), BackendError> {
-        let Ok(dir) = self.folders.existing(pod) else { return self.folders.remove(pod) };
+        let Ok(dir) = self.folders.existing(pod) else {
+            self.release_images(pod);
+            return self.folders.remove(pod);
+        };
         if !matches!(observe(pod, &dir)?.state, PodState::Ended(_)) {
             return Err(BackendError::NotEnded(pod.clone()));
         }
+        limits::remove(&dir)?;
+        self.release_images(pod);
         self.folders.remove(pod)?;
         self.open.close(pod);
         Ok(())
+    }
+
+    fn release_images(&self, pod: &PodId) {
+        self.images.iter().for_each(|images| images.pulls.release(pod));
     }
 
     pub(super) fn open_log(&self, pod: PodId, mut options: LogOptions) -> Result<LogStream, BackendError> {
@@ -374,10 +283,17 @@ impl ProcessBackend {
 
 impl Backend for ProcessBackend {
     fn capabilities(&self) -> Capabilities {
+        let has_only_images = self.config.images.as_ref().is_some_and(|images| !images.allows_host_commands);
         muster_model::Backend::Process
             .capabilities()
-            .with(Capability::Isolation, self.config.uid_range.is_some())
+            .with(Capability::Images, self.images.is_some())
+            .with(Capability::Limits, self.limits.holds())
+            .with(Capability::Isolation, self.config.uid_range.is_some() || has_only_images)
             .with(Capability::LiveOutputs, true)
+    }
+
+    fn cached_images(&self) -> Vec<ImageKey> {
+        self.images.as_ref().map(|images| images.pulls.keys()).unwrap_or_default()
     }
 
     fn can_fence(&self) -> bool {
@@ -415,6 +331,12 @@ impl Backend for ProcessBackend {
     fn recorded(&self, pod: &PodId) {
         files::delete_copy(self.folders.work(pod));
         self.caches.leave(pod);
+        self.release_images(pod);
+        if self.limits.holds() {
+            let dir = self.folders.of(pod);
+            // After a failure, they go with the pod's folder.
+            tokio::task::spawn_blocking(move || limits::remove(&dir));
+        }
     }
 
     fn collect_outputs(&self, pod: PodId, into: PathBuf) -> BoxFuture<'_, Result<(), BackendError>> {
@@ -450,28 +372,4 @@ impl Backend for ProcessBackend {
     fn forward_to_server(&self, pod: PodId, port: u16) -> BoxFuture<'_, Result<Exec, BackendError>> {
         self.forward_to_own(pod, port).boxed()
     }
-}
-
-/// A pod that is ready to be launched.
-struct Prepared {
-    dir: PathBuf,
-    warnings: Vec<String>,
-    confidential: Confidential,
-    /// The attempt's reserved ports.
-    ports: Vec<Port>,
-    cpus: Option<CpuSet>,
-}
-
-/// Returns those of a pod's CPUs that the agent may use itself, or `None` if the pod is not pinned to any.
-fn pinned_cpus(pod: &PodSpec) -> Option<CpuSet> {
-    let allowed = sched_getaffinity(Pid::from_raw(0)).ok()?;
-    let mut cpus = CpuSet::new();
-    for cpu in pod.gpu_access.cpus.iter().filter(|cpu| allowed.is_set(**cpu) == Ok(true)) {
-        cpus.set(*cpu).ok()?;
-    }
-    (cpus != CpuSet::new()).then_some(cpus)
-}
-
-fn is_due(grant: FenceGrant, grace_ms: u64) -> bool {
-    Deadline::new(grant, grace_ms).due(SystemClock.now()) != Due::Nothing
 }

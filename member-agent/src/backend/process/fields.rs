@@ -109,6 +109,13 @@ impl<'a> Fields<'a> {
     }
 }
 
+/// Warns about those of these fields that are set.
+pub(super) fn not_honoured(fields: &Fields<'_>, names: &[&str]) -> Option<String> {
+    let set = names.iter().filter(|name| fields.is_filled(name));
+    let paths: Vec<String> = set.map(|name| format!("{}.{name}", fields.path())).collect();
+    (!paths.is_empty()).then(|| format!("not honoured by the process backend: {}", paths.join(", ")))
+}
+
 /// A refusal for `field`.
 pub(crate) fn refuse(reason: RefusalReason, field: &str, message: &str) -> BackendError {
     BackendError::Refused { reason, field: field.to_owned(), message: message.to_owned() }

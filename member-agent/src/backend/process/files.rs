@@ -8,9 +8,10 @@ use muster_files::live::{Folder, LocalFolder};
 use muster_model::{CheckpointDir, JobFiles};
 use serde_json::{Value, json};
 
-use crate::backend::{BackendError, PodCheckpoint, PodFiles, PodFolder, PodSpec, Restore};
+use super::fields::refuse;
+use crate::backend::{BackendError, PodCheckpoint, PodFiles, PodFolder, PodSpec, RefusalReason, Restore};
 use crate::file_tree;
-use crate::shim::spec::{OUTPUTS_FOLDER, SCRATCH_FOLDER, WORK_FOLDER};
+use crate::shim::spec::{CONTAINERS_FOLDER, OUTPUTS_FOLDER, SCRATCH_FOLDER, WORK_FOLDER};
 
 /// The file beside a working folder that marks it as a copy from the store.
 const COPY_MARK: &str = "work-is-copy";
@@ -27,11 +28,19 @@ pub(super) fn scratch(work: &Path) -> PathBuf {
     work.with_file_name(SCRATCH_FOLDER)
 }
 
+/// Returns the folders that [`create`] makes for a pod's program.
+pub(super) fn folders(pod: &PodSpec, work: &Path) -> Vec<PathBuf> {
+    let Some(files) = &pod.files else { return Vec::new() };
+    [work.to_owned(), scratch(work)].into_iter().chain(files.outputs.map(|_| outputs(work))).collect()
+}
+
 /// Adds the variables and the setup script to the first container of the template.
-pub(super) fn add_to_template(pod: &mut PodSpec, work: &Path) {
-    let is_bare = pod.is_bare();
-    let Some(files) = &pod.files else { return };
-    let Some(Value::Object(container)) = pod.template.pointer_mut("/spec/containers/0") else { return };
+pub(super) fn add_to_template(pod: &mut PodSpec, work: &Path, has_images: bool) -> Result<(), BackendError> {
+    let is_bare = pod.is_bare() && !has_images;
+    let Some(files) = &pod.files else { return Ok(()) };
+    let Some(Value::Object(container)) = pod.template.pointer_mut("/spec/containers/0") else {
+        return Ok(());
+    };
     let list = |name: &str| container.get(name).and_then(Value::as_array).cloned().unwrap_or_default();
     let [mut env, command, args] = ["env", "command", "args"].map(list);
 
@@ -42,8 +51,8 @@ pub(super) fn add_to_template(pod: &mut PodSpec, work: &Path) {
     if files.outputs.is_some() {
         own.push((JobFiles::OUTPUT_VARIABLE, outputs(work)));
     }
-    // `muster run -i` runs its setup script through exec.
-    if !files.setup.is_empty() || container.contains_key("stdinOnce") {
+    // `muster run -i` runs its setup script through exec. An image's Python is the pod's own.
+    if !has_images && (!files.setup.is_empty() || container.contains_key("stdinOnce")) {
         own.push((JobFiles::VENV_VARIABLE, scratch(work).join("python")));
     }
     if let Some(checkpoint) = &files.checkpoint {
@@ -61,7 +70,11 @@ pub(super) fn add_to_template(pod: &mut PodSpec, work: &Path) {
     if has_program {
         let setup = files.setup.iter().map(|word| Value::from(word.as_str()));
         container.insert("command".to_owned(), setup.chain(command).collect());
+    } else if has_images && !files.setup.is_empty() {
+        let message = "a setup script runs before the command; name one";
+        return Err(refuse(RefusalReason::NoCommand, "template.spec.containers[0].command", message));
     }
+    Ok(())
 }
 
 /// Creates the folders of a pod that has not started yet.
@@ -121,10 +134,11 @@ fn within_pod(work: &Path, path: PathBuf) -> LocalFolder {
 
 /// Deletes an ended pod's copy of its working folder in the background. The mark goes last, so that the next agent can finish.
 pub(super) fn delete_copy(work: PathBuf) {
-    let scratch = scratch(&work);
-    if scratch.exists() {
+    for folder in
+        [scratch(&work), work.with_file_name(CONTAINERS_FOLDER)].into_iter().filter(|it| it.exists())
+    {
         // After a failure, it goes with the pod's folder.
-        tokio::task::spawn_blocking(move || file_tree::remove(&scratch));
+        tokio::task::spawn_blocking(move || file_tree::remove(&folder));
     }
     let mark = work.with_file_name(COPY_MARK);
     if !mark.exists() {

@@ -4,44 +4,84 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use serde_json::{Value, json};
 
 use crate::backend::documents::{DocumentKind, PodDocument};
 use crate::backend::pod::PodSpec;
 
-const FILE: &str = "/etc/hosts";
 /// The name of the hosts volume and its document. No user's object has a name like this.
 const VOLUME: &str = "muster-hosts";
+const HOSTNAME_BYTES_MAX: usize = 63;
 
-/// Returns the pod with a hosts file mounted in each container that has none. `None` if there are no names to resolve.
-pub(crate) fn added(pod: &PodSpec) -> Option<PodSpec> {
-    let service = pod.service.as_ref().filter(|service| !service.pods.is_empty())?;
+/// Returns the pod with a hosts file mounted in each container that has none. `None` if it can use the machine's.
+///
+/// Containers with images also get their host name, and the machine's name servers.
+pub(crate) fn added(pod: &PodSpec, has_images: bool) -> Option<PodSpec> {
+    let peers = of_peers(pod);
+    if peers.is_empty() && !has_images {
+        return None;
+    }
+    let mut hosts = std::fs::read_to_string("/etc/hosts").unwrap_or_default() + &peers;
+    let mut data = BTreeMap::<String, Bytes>::new();
+    if has_images {
+        hosts.push_str(&format!("\n127.0.0.1 localhost {}\n{}", hostname(pod), of_aliases(pod)));
+        data.insert("hostname".to_owned(), format!("{}\n", hostname(pod)).into());
+        data.insert("resolv.conf".to_owned(), std::fs::read("/etc/resolv.conf").unwrap_or_default().into());
+    }
+    data.insert("hosts".to_owned(), hosts.into());
+
+    let mount = |file| json!({"name": VOLUME, "mountPath": format!("/etc/{file}"), "subPath": file, "readOnly": true});
+    let mounts: Vec<Value> = data.keys().map(mount).collect();
     let mut pod = pod.clone();
-    let mut text = std::fs::read_to_string(FILE).unwrap_or_default();
+    pod.documents.add(PodDocument { kind: DocumentKind::ConfigMap, name: VOLUME.to_owned(), data });
+    mount_everywhere(&mut pod, json!({"name": VOLUME, "configMap": {"name": VOLUME}}), &mounts);
+    Some(pod)
+}
+
+/// Returns a pod's host name, cut as by a kubelet.
+pub(super) fn hostname(pod: &PodSpec) -> String {
+    let whole = pod.template["spec"]["hostname"].as_str().unwrap_or(&pod.identity.name);
+    whole[..whole.floor_char_boundary(HOSTNAME_BYTES_MAX)].trim_end_matches(['-', '.']).to_owned()
+}
+
+fn of_peers(pod: &PodSpec) -> String {
+    let Some(service) = pod.service.as_ref().filter(|service| !service.pods.is_empty()) else {
+        return String::new();
+    };
     let zone = format!("{}.{}.svc.cluster.local", service.name, pod.identity.namespace);
     let short = format!("{}.{}", service.name, pod.identity.namespace);
-    text.push_str(&format!("\n127.0.0.1 {} {short} {short}.svc {zone}\n", service.name));
+    let mut text = format!("\n127.0.0.1 {} {short} {short}.svc {zone}\n", service.name);
     for host in &service.pods {
         let names =
             [service.name.as_str(), &short, &format!("{short}.svc"), &zone].map(|of| format!("{host}.{of}"));
         text.push_str(&format!("127.0.0.1 {} {host}\n", names.join(" ")));
     }
-    let data = BTreeMap::from([("hosts".to_owned(), text.into())]);
-    pod.documents.add(PodDocument { kind: DocumentKind::ConfigMap, name: VOLUME.to_owned(), data });
-    let spec = &mut pod.template["spec"];
-    push(spec, "volumes", json!({"name": VOLUME, "configMap": {"name": VOLUME}}));
+    text
+}
+
+fn of_aliases(pod: &PodSpec) -> String {
+    let line = |alias: &Value| {
+        let names: Vec<&str> = alias["hostnames"].as_array()?.iter().filter_map(Value::as_str).collect();
+        Some(format!("{} {}\n", alias["ip"].as_str()?, names.join(" ")))
+    };
+    pod.template["spec"]["hostAliases"].as_array().into_iter().flatten().filter_map(line).collect()
+}
+
+/// Adds a volume, and its mounts to each container that has nothing at their paths.
+pub(super) fn mount_everywhere(pod: &mut PodSpec, volume: Value, mounts: &[Value]) {
+    let Some(spec) = pod.template.get_mut("spec") else { return };
+    push(spec, "volumes", volume);
+    let path = |mount: &Value| mount["mountPath"].as_str().map(std::path::PathBuf::from);
     for list in ["initContainers", "containers"] {
-        for container in spec[list].as_array_mut().into_iter().flatten() {
-            let has_own = container["volumeMounts"]
-                .as_array()
-                .is_some_and(|mounts| mounts.iter().any(|mount| mount["mountPath"] == FILE));
-            if !has_own {
-                let mount = json!({"name": VOLUME, "mountPath": FILE, "subPath": "hosts", "readOnly": true});
-                push(container, "volumeMounts", mount);
+        for container in spec.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten() {
+            let taken: Vec<_> =
+                container["volumeMounts"].as_array().into_iter().flatten().map(path).collect();
+            for mount in mounts.iter().filter(|mount| !taken.contains(&path(mount))) {
+                push(container, "volumeMounts", mount.clone());
             }
         }
     }
-    Some(pod)
 }
 
 /// Appends to a list, creating it if missing. Other types are left for the template parser to reject.

@@ -4,14 +4,15 @@
 //!  template + documents -> PodPlan -> spec.json, standard input -> muster shim -> records, logs -> observation
 //! ```
 //!
-//! Images and security contexts are not honoured, and only replicas of Deployments are probed.
-//! Unsupported settings cause a warning if a job can do without
-//! them, and a refusal otherwise. Volumes need a mount namespace (decision 0010). Memory and CPU limits are not
-//! enforced: as rlimits they break CUDA, which reserves terabytes of address space. The core dump limit is 0.
+//! Images and limits are honoured only if the member's entry asks for them, and only replicas of Deployments are probed.
+//! Unsupported settings cause a warning if a job can do without them, and a refusal otherwise. Volumes need a mount
+//! namespace (decision 0010). Limits need a cgroup: as rlimits they break CUDA, which reserves terabytes of address space.
+//! The core dump limit is 0.
 
 mod attach;
 mod backend;
 mod changes;
+mod container_plan;
 mod containers;
 mod disk;
 mod downward;
@@ -23,7 +24,9 @@ mod files;
 mod forward;
 mod gang_ports;
 mod hosts;
+mod images;
 mod leftovers;
+mod limits;
 mod listeners;
 mod look;
 mod observation;
@@ -39,4 +42,7 @@ mod users;
 mod volumes;
 
 pub use backend::{ProcessBackend, ProcessConfig, ShimCommand};
+pub use images::{ImageSettings, Registries, SharedPath, check_machine};
+pub(crate) use images::{PULLING, check_gpus};
+pub(crate) use limits::Enforcement;
 pub use users::UidRange;

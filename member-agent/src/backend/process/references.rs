@@ -59,7 +59,7 @@ pub(super) fn ignored(pod: &PodSpec) -> impl Iterator<Item = String> {
     });
     ignored.map(|document| {
         format!(
-            "{} {} has no effect: this member runs processes, not containers",
+            "{} {} has no effect: this member is no Kubernetes cluster",
             document.kind.name(),
             document.name
         )

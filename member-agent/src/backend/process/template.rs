@@ -8,16 +8,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use muster_container::Limits;
+
+use super::container_plan::ContainerPlan;
 use super::environment::environment;
 use super::expand::Room;
-use super::fields::{Fields, malformed, refuse};
+use super::fields::{Fields, malformed, not_honoured, refuse};
 use super::hosts;
+use super::images::InImages;
+use super::limits::{self, Enforcement};
 use super::volumes::{self, Volumes};
 use crate::backend::documents::Documents;
 use crate::backend::error::{BackendError, RefusalReason};
 use crate::backend::pod::PodSpec;
 use crate::shim::confidential::{Confidential, ConfidentialContainer};
-use crate::shim::spec::{ContainerRole, DiskLimits, InputSpec, MountSpec, RestartPolicy, VolumeSpec};
+use crate::shim::spec::{
+    ContainerRole, DiskLimits, InputSpec, MountSpec, RestartPolicy, Sandbox, VolumeSpec,
+};
 
 /// The grace period of a template that names none (Kubernetes API, `PodSpec.terminationGracePeriodSeconds`).
 const DEFAULT_GRACE_SECONDS: u64 = 30;
@@ -36,18 +43,7 @@ pub(crate) struct PodPlan {
     pub(crate) confidential: Confidential,
     pub(crate) limits: DiskLimits,
     pub(crate) warnings: Vec<String>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ContainerPlan {
-    pub(crate) name: String,
-    pub(crate) role: ContainerRole,
-    pub(crate) argv: Vec<String>,
-    pub(crate) env: BTreeMap<String, String>,
-    pub(crate) working_dir: PathBuf,
-    pub(crate) mounts: Vec<MountSpec>,
-    pub(crate) input: InputSpec,
-    pub(crate) tty: bool,
+    pub(crate) sandbox: Option<Sandbox>,
 }
 
 /// The machine's settings and capabilities for pods.
@@ -58,11 +54,14 @@ pub(crate) struct Machine<'a> {
     pub(crate) work: &'a Path,
     /// Whether containers can have mounts.
     pub(crate) can_mount: bool,
+    /// Set if the pod runs in its images.
+    pub(crate) images: Option<&'a InImages<'a>>,
+    pub(crate) limits: &'a Enforcement,
 }
 
 /// Reads the template of `pod`.
 pub(crate) fn read(pod: &PodSpec, machine: &Machine<'_>) -> Result<PodPlan, BackendError> {
-    let named = hosts::added(pod).filter(|_| machine.can_mount);
+    let named = hosts::added(pod, machine.images.is_some()).filter(|_| machine.can_mount);
     let pod = named.as_ref().unwrap_or(pod);
     let template = Fields::template(&pod.template);
     let spec = template.object("spec")?.ok_or_else(|| malformed("template.spec", "it is required"))?;
@@ -99,15 +98,19 @@ fn whole(
     machine: &Machine<'_>,
     documents: &Documents,
 ) -> Result<PodPlan, BackendError> {
-    let mut warnings = spec_warnings(spec)?;
+    let mut warnings = spec_warnings(spec, machine)?;
     warnings.extend(super::references::ignored(pod));
     let mut containers = Vec::new();
+    let mut used = BTreeSet::new();
     for (role, container) in fields {
-        warnings.extend(container_warnings(container, pod.serves())?);
-        containers.push(container_plan(pod, spec, *role, container, machine, documents, &mut warnings)?);
+        warnings.extend(container_warnings(container, pod.serves(), machine)?);
+        let mut plan = container_plan(pod, spec, *role, container, machine, documents, &mut warnings)?;
+        used.extend(plan.mounts.iter().map(|mount| mount.volume.clone()));
+        if let Some(images) = machine.images {
+            images.complete(&mut plan, pod, [spec, container], &mut warnings)?;
+        }
+        containers.push(plan);
     }
-    let used: BTreeSet<String> =
-        containers.iter().flat_map(|container| &container.mounts).map(|mount| mount.volume.clone()).collect();
     let Volumes { specs, files, limits } = volumes::volumes(pod, spec, documents, &used)?;
     let grace_seconds = spec.number("terminationGracePeriodSeconds")?.unwrap_or(DEFAULT_GRACE_SECONDS);
     Ok(PodPlan {
@@ -119,6 +122,7 @@ fn whole(
         active_deadline_ms: spec
             .number("activeDeadlineSeconds")?
             .map(|seconds| seconds.saturating_mul(1_000)),
+        sandbox: machine.images.map(|images| images.sandbox(pod, spec)).transpose()?,
         containers,
         warnings,
     })
@@ -167,7 +171,10 @@ fn container_plan(
     let env = environment(pod, container, documents, machine.inherited)?;
     let mut mounts = volumes::mounts(spec, container, &env)?;
     mounts.extend(pod.data.iter().filter_map(volumes::model_mount));
-    if machine.can_mount {
+    let has_image = machine.images.is_some();
+    if has_image {
+        volumes::protect_files(spec, &mut mounts)?;
+    } else if machine.can_mount {
         mounts.extend(pod.data.iter().filter_map(volumes::input_mount));
     } else {
         // The machine's /dev/shm suffices, because pods only need shared memory to exist.
@@ -182,12 +189,17 @@ fn container_plan(
     Ok(ContainerPlan {
         name: container.required_text("name")?.to_owned(),
         role,
-        argv: argv(pod, container, &env)?,
-        working_dir: working_dir(container, machine.work, &mounts, warnings)?,
+        argv: argv(pod, container, &env, has_image)?,
+        working_dir: match has_image {
+            true => PathBuf::new(),
+            false => working_dir(container, machine.work, &mounts, warnings)?,
+        },
         env,
         mounts,
         input: input(container),
         tty: container.is_true("tty"),
+        limits: if machine.limits.holds() { limits::of(container)? } else { Limits::default() },
+        image: None,
     })
 }
 
@@ -226,9 +238,10 @@ fn argv(
     pod: &PodSpec,
     container: &Fields<'_>,
     env: &BTreeMap<String, String>,
+    has_image: bool,
 ) -> Result<Vec<String>, BackendError> {
     let (command, arguments) = (container.texts("command")?, container.texts("args")?);
-    if command.is_empty() && (arguments.is_empty() || !pod.is_bare()) {
+    if !has_image && command.is_empty() && (arguments.is_empty() || !pod.is_bare()) {
         let message =
             "images are not run by the process backend, so their entrypoint is unknown; give a command";
         return Err(refuse(RefusalReason::NoCommand, &format!("{}.command", container.path()), message));
@@ -279,8 +292,15 @@ const WITHOUT_EFFECT: [&str; 8] = [
 /// The scheduler of a template that names none.
 const DEFAULT_SCHEDULER: &str = "default-scheduler";
 
-fn spec_warnings(spec: &Fields<'_>) -> Result<Vec<String>, BackendError> {
-    let mut warnings: Vec<String> = not_honoured(spec, &WITHOUT_EFFECT).into_iter().collect();
+fn spec_warnings(spec: &Fields<'_>, machine: &Machine<'_>) -> Result<Vec<String>, BackendError> {
+    let mut ignored = WITHOUT_EFFECT.to_vec();
+    let mut warnings = Vec::new();
+    if let Some(images) = machine.images {
+        ignored.retain(|field| !["securityContext", "hostAliases"].contains(field));
+        ignored.extend(["hostPID", "hostIPC"].into_iter().filter(|field| spec.is_true(field)));
+        warnings.extend_from_slice(images.warnings());
+    }
+    warnings.extend(not_honoured(spec, &ignored));
     if spec.text("schedulerName")?.is_some_and(|name| ![DEFAULT_SCHEDULER, ""].contains(&name)) {
         warnings.extend(not_honoured(spec, &["schedulerName"]));
     }
@@ -294,13 +314,20 @@ fn spec_warnings(spec: &Fields<'_>) -> Result<Vec<String>, BackendError> {
     Ok(warnings)
 }
 
-fn container_warnings(container: &Fields<'_>, serves: bool) -> Result<Vec<String>, BackendError> {
+fn container_warnings(
+    container: &Fields<'_>,
+    serves: bool,
+    machine: &Machine<'_>,
+) -> Result<Vec<String>, BackendError> {
     let mut warnings = Vec::new();
-    if let Some(image) = container.text("image")? {
+    if let Some(image) = container.text("image")?.filter(|_| machine.images.is_none()) {
         warnings
             .push(format!("image {image} is ignored: the process backend runs the command on this machine"));
     }
     let mut ignored = vec!["securityContext", "livenessProbe", "readinessProbe", "startupProbe", "lifecycle"];
+    if machine.images.is_some() {
+        ignored.retain(|field| *field != "securityContext");
+    }
     if serves {
         ignored.retain(|field| !field.ends_with("Probe"));
         let mut words = container.texts("command")?.into_iter().chain(container.texts("args")?);
@@ -309,7 +336,11 @@ fn container_warnings(container: &Fields<'_>, serves: bool) -> Result<Vec<String
         }
     }
     warnings.extend(not_honoured(container, &ignored));
-    warnings.extend(limits_warning(container)?);
+    warnings.extend(match machine.limits {
+        Enforcement::Off => limits_warning(container)?,
+        Enforcement::Impossible(why) => limits_warning(container)?.map(|warning| format!("{warning}: {why}")),
+        Enforcement::Below(_) => None,
+    });
     Ok(warnings)
 }
 
@@ -321,12 +352,6 @@ fn limits_warning(fields: &Fields<'_>) -> Result<Option<String>, BackendError> {
     let path = fields.path();
     Ok(is_limited
         .then(|| format!("not honoured by the process backend: {path}.resources.limits (cpu, memory)")))
-}
-
-fn not_honoured(fields: &Fields<'_>, names: &[&str]) -> Option<String> {
-    let set = names.iter().filter(|name| fields.is_filled(name));
-    let paths: Vec<String> = set.map(|name| format!("{}.{name}", fields.path())).collect();
-    (!paths.is_empty()).then(|| format!("not honoured by the process backend: {}", paths.join(", ")))
 }
 
 #[cfg(test)]

@@ -53,7 +53,8 @@ fn read_on(spec: &Value, can_mount: bool) -> Result<PodPlan, BackendError> {
 
 fn read_pod(pod: &PodSpec, can_mount: bool) -> Result<PodPlan, BackendError> {
     let inherited = BTreeMap::new();
-    read(pod, &Machine { inherited: &inherited, work: Path::new("/pods/p/work"), can_mount })
+    let work = Path::new("/pods/p/work");
+    read(pod, &Machine { inherited: &inherited, work, can_mount, images: None, limits: &Enforcement::Off })
 }
 
 fn read_spec(spec: &Value) -> Result<PodPlan, BackendError> {

@@ -206,6 +206,15 @@ pub(crate) fn mounts(
     Ok(mounts)
 }
 
+/// Makes the mounts of ConfigMaps and Secrets read-only, as a kubelet does.
+pub(crate) fn protect_files(spec: &Fields<'_>, mounts: &mut [MountSpec]) -> Result<(), BackendError> {
+    for volume in spec.list("volumes")?.iter().filter(|volume| volume.given("emptyDir").is_none()) {
+        let name = volume.required_text("name")?;
+        mounts.iter_mut().filter(|mount| mount.volume == name).for_each(|mount| mount.read_only = true);
+    }
+    Ok(())
+}
+
 /// Shows a model at the path that its job names. The source is absolute, so the mount needs no volume.
 pub(crate) fn model_mount(data: &PodData) -> Option<MountSpec> {
     let target = data.mount()?.into();

@@ -42,23 +42,31 @@ impl MemberEntry {
             );
         }
         self.team_cache()?;
+        self.check_images()?;
         self.env.iter().try_for_each(|(name, value)| self.site_file(name, value).map(drop))
     }
 
     /// Returns the settings, with the contents of their files.
     pub(super) fn site(&self) -> Result<PodExtras, String> {
         self.check_site()?;
-        let mut site = PodExtras { team_cache: self.team_cache()?, ..PodExtras::default() };
+        let mut site =
+            PodExtras { team_cache: self.team_cache()?, has_limits: self.limits, ..PodExtras::default() };
+        let mut paths = Vec::new();
         for (name, value) in &self.env {
             let text = match self.site_file(name, value)? {
                 None => value.as_str().map_or_else(|| value.to_string(), str::to_owned),
-                Some(file) => self.place_file(name, file, &mut site)?,
+                Some(file) => {
+                    let path = self.place_file(name, file, &mut site)?;
+                    paths.push(PathBuf::from(&path));
+                    path
+                }
             };
             site.env.insert(name.clone(), text);
         }
         if site.site_files.values().map(bytes::Bytes::len).sum::<usize>() > FILES_BYTES_MAX {
             return Err("env: its files exceed 1 MB; put the largest into the images".to_owned());
         }
+        site.images = self.images.as_ref().map(|images| images.settings(&site.env, paths)).transpose()?;
         Ok(site)
     }
 

@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use clap::Args;
-use http::Method;
+use http::{Method, StatusCode};
 use muster_api::common::Empty;
 use muster_api::members::DrainRequest;
 use muster_api::routes;
 use serde_json::Value;
 
-use super::{CLUSTERS, LostArgs, known, say};
+use super::host::{Installed, SITE_LABEL, SshArgs};
+use super::{CLUSTERS, LostArgs, is_ready, known, say};
 use crate::client::Api;
 use crate::exit::{Exit, Failure};
 use crate::verbs::logs::parse_duration;
@@ -30,28 +31,61 @@ pub(super) struct RemoveArgs {
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     timeout: Option<Duration>,
     #[command(flatten)]
+    ssh: SshArgs,
+    #[command(flatten)]
     member: LostArgs,
 }
 
 pub(super) async fn run(args: &RemoveArgs) -> anyhow::Result<Exit> {
     let LostArgs { name, yes, hub } = &args.member;
     let api = hub.api()?;
-    let path = format!("{CLUSTERS}/{}", escape(name));
-    let found = api.request(Method::GET, &path, None).await?;
-    known(&found, name)?;
-    let is_in_contact = is_ready(&found.json()?);
-    check_pools(&api, name, args.force).await?;
-    if !is_in_contact {
-        check_without_contact(&api, name, args.force).await?;
+    let clusters = find(&api, name).await?;
+    let names: Vec<&str> =
+        clusters.iter().map(|cluster| cluster["metadata"]["name"].as_str().unwrap_or_default()).collect();
+    for (name, cluster) in names.iter().zip(&clusters) {
+        check_pools(&api, name, args.force).await?;
+        if !is_ready(cluster) {
+            check_without_contact(&api, name, args.force).await?;
+        }
+        if let Some(Installed { host, .. }) = Installed::of(cluster, &args.ssh).filter(|_| !args.force) {
+            host.examine()
+                .await
+                .map_err(|it| it.about(name).advised("or add --force to leave its agent there"))?;
+        }
     }
     let effects = "Its jobs move elsewhere. Its caches and the logs of its pods are deleted.";
-    ask::sure(&format!("Remove {name}? {effects}"), *yes)?;
+    ask::sure(&format!("Remove {}? {effects}", names.join(", ")), *yes)?;
 
-    api.call(&routes::DRAIN).name(name).body(&DrainRequest { owner: None, deadline: None }).ask().await?;
-    say(name, "is being drained")?;
-    emptied::wait(&api, name, args.timeout).await?;
-    let wait = if is_in_contact { CLEAN_UP_WAIT } else { Duration::ZERO };
-    let leftovers = match clean_up(&api, name, wait).await {
+    // All are drained first, so that no job moves to a machine that is next.
+    for name in &names {
+        api.call(&routes::DRAIN).name(name).body(&DrainRequest { owner: None, deadline: None }).ask().await?;
+        say(name, "is being drained")?;
+    }
+    for (name, cluster) in names.iter().zip(&clusters) {
+        remove_drained(&api, name, cluster, args).await?;
+    }
+    Ok(Exit::Done)
+}
+
+/// Returns the member of this name, or else the machines of that site.
+async fn find(api: &Api, name: &str) -> Result<Vec<Value>, Failure> {
+    let found = api.request(Method::GET, &format!("{CLUSTERS}/{}", escape(name)), None).await?;
+    if found.status == StatusCode::NOT_FOUND {
+        let all = api.request(Method::GET, CLUSTERS, None).await?.json()?;
+        let of_site: Vec<Value> =
+            items(&all["items"]).filter(|it| it["metadata"]["labels"][SITE_LABEL] == name).cloned().collect();
+        if !of_site.is_empty() {
+            return Ok(of_site);
+        }
+    }
+    known(&found, name)?;
+    Ok(vec![found.json()?])
+}
+
+async fn remove_drained(api: &Api, name: &str, cluster: &Value, args: &RemoveArgs) -> anyhow::Result<()> {
+    emptied::wait(api, name, args.timeout).await?;
+    let wait = if is_ready(cluster) { CLEAN_UP_WAIT } else { Duration::ZERO };
+    let mut leftovers = match clean_up(api, name, wait).await {
         Ok(leftovers) => leftovers,
         Err(failure) if args.force => {
             vec![format!("the agent, and its pods, Secrets and data, since the clean-up failed: {failure}")]
@@ -63,12 +97,21 @@ pub(super) async fn run(args: &RemoveArgs) -> anyhow::Result<Exit> {
     };
 
     api.call(&routes::REVOKE_MEMBER).name(name).body(&Empty {}).ask().await?;
-    api.request(Method::DELETE, &path, None).await?.json()?;
+    api.request(Method::DELETE, &format!("{CLUSTERS}/{}", escape(name)), None).await?.json()?;
+    if let Some(installed) = Installed::of(cluster, &args.ssh) {
+        match installed.uninstall().await {
+            Ok(()) => return Ok(say(name, "removed, and its agent uninstalled")?),
+            Err(failure) if args.force => leftovers.push(failure.to_string()),
+            Err(failure) => {
+                return Err(failure.about(&format!("{name} is removed, but its agent is not")).into());
+            }
+        }
+    }
     say(name, "removed, and its certificate revoked. These stay there:")?;
     for leftover in leftovers {
         screen::print(&format!("- {}\n", screen::harmless(&leftover)))?;
     }
-    Ok(Exit::Done)
+    Ok(())
 }
 
 /// Refuses a removal that would leave rented machines running.
@@ -111,10 +154,6 @@ async fn clean_up(api: &Api, name: &str, wait: Duration) -> Result<Vec<String>, 
             answer => return Ok(answer?.into_typed().leftovers),
         }
     }
-}
-
-fn is_ready(cluster: &Value) -> bool {
-    items(&cluster["status"]["conditions"]).any(|it| it["type"] == "Ready" && it["status"] == "True")
 }
 
 fn items(list: &Value) -> impl Iterator<Item = &Value> {

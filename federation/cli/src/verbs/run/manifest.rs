@@ -5,7 +5,7 @@ use std::path::Path;
 
 use clap::{ArgGroup, Args, value_parser};
 use muster_controller::restrict;
-use muster_model::{GangSizes, HANG_ANNOTATION, JobFiles, ModelUse};
+use muster_model::{GangSizes, HANG_ANNOTATION, ImageUse, JobFiles, ModelUse};
 use serde_json::{Value, json};
 
 use super::after::AfterArgs;
@@ -75,9 +75,15 @@ pub struct PodArgs {
     /// Memory that each pod requests, such as 64Gi
     #[arg(long, value_name = "SIZE", value_parser = memory, help_heading = RESOURCES)]
     memory: Option<String>,
-    /// Container image [default: busybox]
+    /// Container image [default: none where a member allows that, and busybox elsewhere]
     #[arg(long, help_heading = FILES)]
     pub image: Option<String>,
+    /// Run only on members that honour the image
+    #[arg(long, requires = "image", help_heading = FILES)]
+    require_image: bool,
+    /// Secret with the login for the image's registry
+    #[arg(long, value_name = "NAME", requires = "image", help_heading = FILES)]
+    pull_secret: Option<String>,
     /// Send this folder, without .git and what git ignores or .musterignore excludes, and run in a copy of it
     #[arg(long, value_name = "DIR", help_heading = FILES)]
     workdir: Option<String>,
@@ -103,6 +109,22 @@ pub struct PodArgs {
     /// WorkloadPriorityClass of the job
     #[arg(long, value_name = "NAME", help_heading = PLACE)]
     priority: Option<String>,
+}
+
+impl PodArgs {
+    fn describe_image(&self, template: &mut Value) {
+        let wish = if self.image.is_some() {
+            self.require_image.then_some(ImageUse::REQUIRED)
+        } else {
+            Some(ImageUse::UNNAMED)
+        };
+        if let Some(wish) = wish {
+            template["metadata"]["annotations"][ImageUse::ANNOTATION] = json!(wish);
+        }
+        if let Some(name) = &self.pull_secret {
+            template["spec"]["imagePullSecrets"] = json!([{"name": name}]);
+        }
+    }
 }
 
 impl JobArgs {
@@ -153,6 +175,7 @@ impl JobArgs {
         self.check()?;
         let mut spec = self.counts()?;
         spec["template"] = json!({"spec": {"restartPolicy": "Never", "containers": [self.container()?]}});
+        self.pod.describe_image(&mut spec["template"]);
         if let Some(time) = self.pod.options.time {
             spec["template"]["spec"]["activeDeadlineSeconds"] = json!(time.as_secs());
         }

@@ -361,6 +361,7 @@ fn own_end(pod: &PodMirror) -> ContainerEnd {
 fn ended_reason(pod: &PodMirror) -> &str {
     match (pod.reason.as_str(), pod.phase) {
         ("", PodPhase::Succeeded) => "Completed",
+        ("Error", _) if pod.message.starts_with("OOMKilled") => "OOMKilled",
         ("", _) => "Error",
         (reason, _) => reason,
     }

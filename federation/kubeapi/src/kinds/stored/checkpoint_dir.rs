@@ -77,6 +77,7 @@ pub(super) fn fit(job: &mut JobSpec, object: &Value, templates: &[&str]) -> Resu
     }
     if programs(object, templates).any(|program| working_dir(program).join(&*dir.path).is_absolute()) {
         let why = "an absolute folder lies outside of a pod that runs as a process; write a relative one";
+        job.constraints.image.suffices |= job.constraints.needs_kubernetes.is_none();
         job.constraints
             .needs_kubernetes
             .get_or_insert_with(|| format!("{}: {why}", CheckpointDir::ANNOTATION).into());

@@ -22,6 +22,7 @@ pub fn downgrade(put: &mut Put, level: u32) -> Option<String> {
     {
         Arc::make_mut(job).rules.files = None;
     }
+    put.drop_image_below(level);
     put.drop_claims_below(level);
     if level >= READING_LEVEL {
         return None;

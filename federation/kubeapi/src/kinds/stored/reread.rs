@@ -2,7 +2,7 @@
 
 use muster_model::{Object, Precondition, Principal, Put, PutMode, Spec, Status};
 
-use super::admit::{TYPED_VERSION, admit};
+use super::admit::{READING_LEVEL, TYPED_VERSION, admit};
 use super::kind::StoredKind;
 use super::{managers, render};
 use crate::field::FieldError;
@@ -36,7 +36,10 @@ pub fn reread(kind: &StoredKind, object: &Object, by: Principal) -> Result<Optio
     let shown = render::value(kind, object);
     let mut admitted = admit(kind, shown.clone(), Some(&shown))?;
     managers::store(&mut admitted.document, managers::split(&object.document).1);
-    Ok(Some(admitted.put(object.key.clone(), mode, by, None)))
+    let mut put = admitted.put(object.key.clone(), mode, by, None);
+    // Every job has an image, so storing it would raise the generation of all.
+    put.drop_image_below(READING_LEVEL);
+    Ok(Some(put))
 }
 
 /// Whether the typed part was read from a document, rather than created by apply or by the hub's edges.

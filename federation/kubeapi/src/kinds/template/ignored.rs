@@ -23,7 +23,7 @@ pub(super) fn warnings(spec: &At<'_>) -> Vec<Warning> {
     set.map(|field| ignored(field.path).unless(Capability::AllPodFields)).collect()
 }
 
-pub(super) fn ignored(field: impl std::fmt::Display) -> Warning {
+fn ignored(field: impl std::fmt::Display) -> Warning {
     Warning::about(field, format!("is ignored by {PROCESS_MEMBERS}"))
 }
 

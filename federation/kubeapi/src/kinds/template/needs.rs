@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use muster_model::{
-    Capability, Constraints, DeviceClaim, DurationMs, GpuModel, NodeAffinity, Resources, Selector,
-    TaintEffect, Toleration,
+    Added, Capability, Constraints, DeviceClaim, DurationMs, GpuModel, ImageKey, ImageUse, NodeAffinity,
+    Resources, Selector, TaintEffect, Toleration,
 };
 
 use super::affinity::{node_affinity, one_place, take_gpu_model};
-use super::ignored::PROCESS_MEMBERS;
 use super::{ignored, processes, references, request};
 use crate::field::FieldError;
 use crate::kinds::fields::at::At;
@@ -26,6 +25,8 @@ pub(crate) struct PodNeeds {
     pub(crate) node_selector: Selector,
     pub(super) affinity: NodeAffinity,
     needs_kubernetes: Option<String>,
+    needs_image: Option<String>,
+    image: Option<ImageKey>,
     needs_mounts: Option<String>,
     volume_claims: Vec<Arc<str>>,
     device_claims: Vec<DeviceClaim>,
@@ -51,7 +52,14 @@ pub(crate) fn needs(template: &At<'_>, errors: &mut Vec<FieldError>) -> PodNeeds
     }
     let mut warnings: Vec<Warning> = request::warnings(&names).into_iter().map(Warning::from).collect();
     warnings.extend(ignored::warnings(&spec));
-    warnings.extend(spec.field("containers").items().filter_map(|item| image_warning(&item)));
+    let wish = template.metadata("annotations", ImageUse::ANNOTATION);
+    warnings.extend(unknown_wish(&wish));
+    let is_named = wish.text() != ImageUse::UNNAMED;
+    let required = (is_named && wish.is_set()).then(|| "the job requires its image".to_owned());
+    if required.is_none() {
+        warnings.extend(spec.field("containers").items().filter_map(|item| image_warning(&item)));
+    }
+    let program = spec.field("containers").items().next().filter(|_| is_named);
     let grace_s = spec.field("terminationGracePeriodSeconds").count().unwrap_or(30);
     PodNeeds {
         request,
@@ -62,6 +70,8 @@ pub(crate) fn needs(template: &At<'_>, errors: &mut Vec<FieldError>) -> PodNeeds
         ),
         affinity,
         needs_kubernetes: processes::refusal(&spec),
+        needs_image: processes::missing_command(&spec).or(required),
+        image: program.and_then(|program| program.field("image").some_text()).map(ImageKey::of),
         needs_mounts: processes::first_mount(&spec),
         volume_claims: references::volume_claims(&spec).map(Into::into).collect(),
         device_claims: spec.field("resourceClaims").items().map(|item| device_claim(&item)).collect(),
@@ -79,9 +89,13 @@ pub(crate) fn constraints(sets: &[PodNeeds]) -> Constraints {
     let device_claims = sets.iter().zip(0..=u16::MAX).flat_map(|(set, pod_set)| {
         set.device_claims.iter().map(move |claim| DeviceClaim { pod_set, ..claim.clone() })
     });
+    let needs_kubernetes = sets.iter().find_map(|set| set.needs_kubernetes.as_deref());
+    let needs_image = sets.iter().find_map(|set| set.needs_image.as_deref());
+    let suffices = needs_kubernetes.is_none() && needs_image.is_some();
     Constraints {
+        image: Added(ImageUse { key: sets.iter().find_map(|set| set.image), suffices }),
         affinities: sets.iter().filter(|_| is_restricted).map(|set| set.affinity.clone()).collect(),
-        needs_kubernetes: sets.iter().find_map(|set| set.needs_kubernetes.as_deref()).map(Into::into),
+        needs_kubernetes: needs_kubernetes.or(needs_image).map(Into::into),
         needs_mounts: sets.iter().find_map(|set| set.needs_mounts.as_deref()).map(Into::into),
         fenced_on_spot: true,
         independent: false,
@@ -100,17 +114,24 @@ fn device_claim(item: &At<'_>) -> DeviceClaim {
     DeviceClaim { template, ..DeviceClaim::default() }
 }
 
-/// Warns at submission that the process backend runs commands, not images.
+/// A misspelt wish counts as `required`, because a job must not lose its image by a typing error.
+fn unknown_wish(wish: &At<'_>) -> Option<Warning> {
+    let is_known = !wish.is_set() || [ImageUse::REQUIRED, ImageUse::UNNAMED].contains(&wish.text());
+    (!is_known)
+        .then(|| Warning::about(&wish.path, "is neither required nor unnamed, and is read as required"))
+}
+
+/// Warns at submission that some members run commands without their images.
 fn image_warning(container: &At<'_>) -> Option<Warning> {
     let image = container.field("image");
     let warning = if container.field("command").items().next().is_none() {
         Warning::about(
             container.child("command"),
-            format!("is not given: the job cannot run on {PROCESS_MEMBERS}"),
+            "is not given: the job can run only on members that run images",
         )
     } else {
         image.some_text()?;
-        ignored::ignored(image.path)
+        Warning::about(image.path, "is ignored by members that run no images")
     };
     Some(warning.unless(Capability::Images))
 }

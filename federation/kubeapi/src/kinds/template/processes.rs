@@ -25,12 +25,21 @@ const SERVED_FIELDS: [&str; 8] = [
 /// The error is the field's path, followed by the reason.
 type Checked = Result<(), String>;
 
-/// The first field that the process backend cannot run, followed by the reason.
+/// The first field that the process backend cannot run even in an image, followed by the reason.
 pub(super) fn refusal(spec: &At<'_>) -> Option<String> {
     let containers = containers(spec);
     let count =
         refuse_if(containers.len() > MAX_CONTAINERS, &spec.field("containers"), "has too many containers");
     count.and_then(|()| containers.iter().try_for_each(|one| container(spec, one))).err()
+}
+
+/// The first container that only its image can run, followed by the reason.
+pub(super) fn missing_command(spec: &At<'_>) -> Option<String> {
+    containers(spec).iter().find_map(|container| {
+        let command = container.field("command");
+        let is_missing = command.items().next().is_none();
+        refuse_if(is_missing, &command, "is missing, so the image's entrypoint is needed").err()
+    })
 }
 
 /// The first mount that needs a mount namespace. Machines without one use their own `/dev/shm`.
@@ -47,8 +56,7 @@ fn containers<'a>(spec: &At<'a>) -> Vec<At<'a>> {
 }
 
 fn container(spec: &At<'_>, at: &At<'_>) -> Checked {
-    let (command, mounts) = (at.field("command"), at.field("volumeMounts"));
-    refuse_if(command.items().next().is_none(), &command, "is missing, so the image's entrypoint is needed")?;
+    let mounts = at.field("volumeMounts");
     no_parent(&at.field("workingDir"))?;
     at.field("env").items().try_for_each(|variable| value_source(&variable.field("valueFrom")))?;
     refuse_if(mounts.items().count() > MAX_MOUNTS, &mounts, "has too many mounts")?;
@@ -151,7 +159,7 @@ mod tests {
         let cases: Vec<Value> = serde_json::from_str(include_str!("process_cases.json")).unwrap();
         for case in &cases {
             let spec = At::root(&case["spec"], "spec");
-            let runs = match (refusal(&spec), first_mount(&spec)) {
+            let runs = match (refusal(&spec).or(missing_command(&spec)), first_mount(&spec)) {
                 (Some(_), _) => "never",
                 (None, Some(_)) => "with mounts",
                 (None, None) => "always",

@@ -99,8 +99,8 @@ fn people_are_told_what_is_not_counted() {
         &expect![[r#"
             2 GPU; 1 nvidia.com/mig-1g.5gb on its Node; model amd.com/gpu
             members that are no Kubernetes clusters give GPUs of any vendor for amd.com/gpu and habana.ai/gaudi, unless GPU types are named in a Placement's gpus
-            template.spec.containers[0].image is ignored by members with the process backend
-            template.spec.containers[1].command is not given: the job cannot run on members with the process backend"#]],
+            template.spec.containers[0].image is ignored by members that run no images
+            template.spec.containers[1].command is not given: the job can run only on members that run images"#]],
     );
 }
 

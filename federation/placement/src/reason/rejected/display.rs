@@ -78,7 +78,8 @@ impl fmt::Display for Rejected {
                 write!(f, "{zone} was just lost, and other spot zones fill step by step")
             }
             Rejected::NodeAffinity(unmet) => write!(f, "no Node of it matches {}", either(unmet)),
-            Rejected::NeedsKubernetes(why) => write!(f, "runs processes, not containers, and {why}"),
+            Rejected::NeedsKubernetes(why) => write!(f, "is no Kubernetes cluster, and {why}"),
+            Rejected::NeedsImages(why) => write!(f, "runs processes, not containers, and {why}"),
             Rejected::CannotMount(field) => write!(f, "permits no mount namespaces, which {field} needs"),
             Rejected::VolumeElsewhere { claim, member } => {
                 write!(f, "lacks the volume of claim {claim}, which is on {member}")

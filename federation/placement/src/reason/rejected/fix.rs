@@ -69,6 +69,7 @@ impl Rejected {
             Rejected::NotTold(_) => "wait for its agent, or declare the cluster lost if it is".to_owned(),
             Rejected::NodeAffinity(_) => "change nodeSelector, nodeName or the node affinity".to_owned(),
             Rejected::NeedsKubernetes(_) => "change that field, or join a Kubernetes cluster".to_owned(),
+            Rejected::NeedsImages(_) => "turn images on in the member's entry".to_owned(),
             Rejected::Claim(problem) => problem.fix(),
             Rejected::CannotMount(_) => "run its agent as root, or remove the mount".to_owned(),
             Rejected::VolumeElsewhere { claim, .. } => {

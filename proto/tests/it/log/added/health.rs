@@ -25,6 +25,7 @@ fn hardware_and_records_of_a_member() {
     *status.hardware = Arc::new(Hardware {
         driver: Some(Driver { cuda: CudaVersion(12_040), version: "550".into() }),
         signals: vec![NodeSignal { node: 7, message: "XID 79".into(), since: at(8), may_be_old: true }],
+        ..Hardware::default()
     });
     let spec = ClusterSpec::new(Location::region("aws", "us-east-1"));
     check_status(

@@ -119,4 +119,7 @@ pub const LINES: &[(&str, u32)] = &[
     ("Gathered.root = 2 optional bytes", level::DEPENDENCIES),
     ("Gathered.failure = 3 string", level::DEPENDENCIES),
     ("ModelContent.pipeline_run = 470 optional string", level::PIPELINES),
+    ("Constraints.image_key = 480 optional uint32", level::IMAGES),
+    ("Constraints.images_suffice = 481 bool", level::IMAGES),
+    ("Hardware.images = 3 repeated uint32", level::IMAGES),
 ];

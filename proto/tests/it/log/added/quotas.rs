@@ -12,6 +12,24 @@ fn job_with(constraints: Constraints) -> Spec {
 }
 
 #[test]
+fn image_of_a_job() {
+    let image =
+        muster_model::ImageUse { key: Some(muster_model::ImageKey::of("python:3.13")), suffices: true };
+    let constraints = Constraints { image: muster_model::Added(image), ..Constraints::default() };
+    check_spec(
+        job_with(constraints),
+        level::IMAGES,
+        &expect![[r#"
+        08011088d2b9c49f3420358a01730a1d0a0c6a6f62732e6578616d706c651206
+        7465616d2d611a05747261696e122292011f120408011001180630b0ea014202
+        0a005200fa060a801ec8bbf3c103881e01180322003a036164614210feed0000
+        0000000000000000000000028201120a100a1b2c3d0000400080000000000000
+        05
+    "#]],
+    );
+}
+
+#[test]
 fn pod_traits_of_a_job() {
     let traits = PodTraits {
         limits: vec![QuotaAmount::from_milli("limits.cpu", 1_500)],

@@ -26,10 +26,14 @@ pub fn hardware() -> Of<Added<Arc<Hardware>>> {
     let driver = each!(Driver { cuda: any::<u32>().prop_map(CudaVersion), version: text() });
     let signal =
         each!(NodeSignal { node: any::<u32>(), message: text(), since: time(), may_be_old: any::<bool>() });
-    each!(Hardware { driver: option::of(driver), signals: vec(signal, 0..2) })
-        .prop_map(Arc::new)
-        .prop_map(Added)
-        .boxed()
+    each!(Hardware {
+        driver: option::of(driver),
+        signals: vec(signal, 0..2),
+        images: vec(any::<u32>().prop_map(muster_model::ImageKey), 0..3).prop_map(muster_model::Added)
+    })
+    .prop_map(Arc::new)
+    .prop_map(Added)
+    .boxed()
 }
 
 pub fn records() -> Of<NodeHealth> {

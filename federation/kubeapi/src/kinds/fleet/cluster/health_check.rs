@@ -1,6 +1,6 @@
 //! A member's `healthCheck`, and the Job that runs it on one Node.
 
-use muster_model::{DurationMs, GPU_RESOURCES, Key, NodeRecord, Object, node_keys};
+use muster_model::{DurationMs, GPU_RESOURCES, ImageUse, Key, NodeRecord, Object, node_keys};
 use serde_json::{Value, json};
 
 use crate::field::FieldError;
@@ -59,6 +59,10 @@ impl<'a> HealthCheck<'a> {
             "nodeSelector": {node_keys::MEMBER: &*self.member.key.name},
             "affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [on_node]}}},
         });
+        let mut template = json!({"spec": pod});
+        if !self.settings["image"].is_string() {
+            template["metadata"]["annotations"][ImageUse::ANNOTATION] = json!(ImageUse::UNNAMED);
+        }
         let timeout = scalar::positive_duration(&At::root(&self.settings["timeout"], ""), &mut Vec::new());
         Some(json!({
             "apiVersion": "batch/v1",
@@ -72,7 +76,7 @@ impl<'a> HealthCheck<'a> {
                 "backoffLimit": 0,
                 "activeDeadlineSeconds": timeout.unwrap_or(TIMEOUT).0.div_ceil(1000),
                 "ttlSecondsAfterFinished": KEPT_SECONDS,
-                "template": {"spec": pod},
+                "template": template,
             },
         }))
     }

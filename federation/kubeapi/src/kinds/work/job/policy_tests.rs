@@ -77,6 +77,15 @@ fn rules_are_read_in_order() {
                     constraints: Constraints {
                         fenced_on_spot: true,
                         independent: true,
+                        image: Added(
+                            ImageUse {
+                                key: Some(
+                                    ImageKey(
+                                        2172744943,
+                                    ),
+                                ),
+                            },
+                        ),
                     },"#]],
     );
     check(
@@ -103,6 +112,15 @@ fn rules_are_read_in_order() {
                     constraints: Constraints {
                         fenced_on_spot: true,
                         independent: true,
+                        image: Added(
+                            ImageUse {
+                                key: Some(
+                                    ImageKey(
+                                        2172744943,
+                                    ),
+                                ),
+                            },
+                        ),
                     },"#]],
     );
     check(
@@ -114,6 +132,15 @@ fn rules_are_read_in_order() {
                     },
                     constraints: Constraints {
                         fenced_on_spot: true,
+                        image: Added(
+                            ImageUse {
+                                key: Some(
+                                    ImageKey(
+                                        2172744943,
+                                    ),
+                                ),
+                            },
+                        ),
                     },"#]],
     );
 }

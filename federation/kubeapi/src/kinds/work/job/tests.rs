@@ -118,11 +118,20 @@ fn a_gpu_job_is_read() {
                                 ),
                             },
                         ),
+                        image: Added(
+                            ImageUse {
+                                key: Some(
+                                    ImageKey(
+                                        1779303760,
+                                    ),
+                                ),
+                            },
+                        ),
                     },
                 },
             )
-            warning: spec.template.spec.containers[0].image is ignored by members with the process backend
-            warning: spec.template.spec.containers[1].image is ignored by members with the process backend"#]],
+            warning: spec.template.spec.containers[0].image is ignored by members that run no images
+            warning: spec.template.spec.containers[1].image is ignored by members that run no images"#]],
     );
 }
 
@@ -159,10 +168,19 @@ fn a_job_without_parallelism_of_its_own_is_one_pod() {
                     },
                     constraints: Constraints {
                         fenced_on_spot: true,
+                        image: Added(
+                            ImageUse {
+                                key: Some(
+                                    ImageKey(
+                                        2172744943,
+                                    ),
+                                ),
+                            },
+                        ),
                     },
                 },
             )
-            warning: spec.template.spec.containers[0].image is ignored by members with the process backend"#]],
+            warning: spec.template.spec.containers[0].image is ignored by members that run no images"#]],
     );
 }
 

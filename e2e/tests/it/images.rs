@@ -1,0 +1,34 @@
+//! Plain machines that run images: the sessions in `e2e/images`. The last one runs docs/operate/machines.md.
+
+use muster_e2e::tools::{Tool, or_skip};
+
+use crate::sandbox;
+
+fn passes(session: &str) {
+    let Some([kubectl]) = or_skip([Tool::Kubectl134]).filter(|_| sandbox::is_available()) else { return };
+    // The session becomes the first process of its namespace, and can then end all others.
+    let script = format!("exec bash \"$CHECKOUT\"/e2e/images/{session}");
+    if let Err(output) = sandbox::run(&script, &[("kubectl", &kubectl)]) {
+        panic!("{output}");
+    }
+}
+
+#[test]
+fn pods_behave_as_on_kubernetes_under_root() {
+    passes("machine.sh root");
+}
+
+#[test]
+fn pods_behave_as_on_kubernetes_under_an_ordinary_user() {
+    passes("machine.sh user");
+}
+
+#[test]
+fn images_are_pulled_kept_private_and_preferred() {
+    passes("pulls.sh");
+}
+
+#[test]
+fn machines_join_upgrade_and_leave_over_ssh() {
+    passes("site.sh");
+}

@@ -1,0 +1,167 @@
+//! Builds a container's file tree in a new mount namespace, and makes it the root.
+//!
+//! ```text
+//!  FOLDER/upper  the container's changes, discarded before each start
+//!  FOLDER/root   the overlay, with all mounts
+//! ```
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::os::fd::AsRawFd;
+use std::path::Path;
+
+use anyhow::{Context, Result};
+use nix::fcntl::OFlag;
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
+use nix::sched::{CloneFlags, unshare};
+use nix::sys::stat::{Mode, fchmod, fstat};
+use nix::unistd::{chdir, fchown, pivot_root};
+
+use crate::mount::{NO_DEVICES, READ_ONLY, Tree, set_attributes};
+use crate::{Cgroup, Container, FolderMode, Jail, LastLink, Mount, Parents, Root, Source, UserIds};
+use crate::{hooks, kernel_folders};
+
+const NONE: Option<&str> = None;
+
+/// Makes the container's tree this process's root. `folder` is an absolute path that only this container uses.
+pub(crate) fn enter(
+    container: &Container,
+    folder: &Path,
+    working_dir: &Path,
+    cgroup: Option<&Cgroup>,
+) -> Result<()> {
+    unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWCGROUP).context("create its namespaces")?;
+    mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_PRIVATE, NONE).context("detach its mounts")?;
+    mount_overlay(&container.root, folder).context("mount its image")?;
+    let path = folder.join("root");
+    let root = Jail::open(&path)?;
+    for mode in &container.root.modes {
+        set_mode(&root, mode, container.user_ids)
+            .with_context(|| format!("set up {}", mode.path.display()))?;
+    }
+    if container.user_ids == UserIds::One {
+        let _has_no_apt = keep_apt_root(&root);
+    }
+    kernel_folders::mount_all(&root, &path, cgroup)?;
+    for device in &container.devices.device_nodes {
+        kernel_folders::add_device(&root, device.source(), &device.path)?;
+    }
+
+    let mut mounts = container.mounts.clone();
+    mounts.extend(container.devices.mounts.iter().map(Mount::from));
+    // A nested mount must lie on top of its parent.
+    mounts.sort_by_key(|mount| mount.target.components().count());
+    let mut read_only = Vec::new();
+    for one in &mounts {
+        let tree = bind(&root, one).with_context(|| describe(one))?;
+        read_only.extend(one.is_read_only.then_some(tree));
+    }
+    let place = root.resolve(working_dir, LastLink::Follow, Parents::Create(0o755));
+    place
+        .and_then(|place| place.folder(0o755))
+        .with_context(|| format!("create the working folder {}", working_dir.display()))?;
+    hooks::run(&container.devices.hooks, folder, &path)?;
+
+    // Until now, mount points had to be created in these.
+    read_only.iter().try_for_each(Tree::protect_top).context("make a volume read-only")?;
+    if container.root.is_read_only {
+        set_attributes(&File::open(&path)?, READ_ONLY, 0).context("make its root read-only")?;
+    }
+    pivot(&path).context("enter its root")
+}
+
+fn mount_overlay(root: &Root, folder: &Path) -> io::Result<()> {
+    match fs::remove_dir_all(folder) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        _ => {}
+    }
+    for name in ["upper", "work", "root"] {
+        fs::create_dir_all(folder.join(name))?;
+    }
+    // All options must fit one page, and cannot hold every character, so they have only short paths.
+    chdir(&root.folder)?;
+    let own = File::open(folder)?;
+    let own = format!("/proc/self/fd/{}", own.as_raw_fd());
+    // Without `volatile`, the end of a container would wait until the whole disk is flushed.
+    let options = format!(
+        "userxattr,volatile,lowerdir={},upperdir={own}/upper,workdir={own}/work",
+        root.layers.join(":")
+    );
+    Ok(mount(
+        Some("overlay"),
+        &folder.join("root"),
+        Some("overlay"),
+        MsFlags::MS_NODEV,
+        Some(options.as_str()),
+    )?)
+}
+
+fn set_mode(root: &Jail, mode: &FolderMode, user_ids: UserIds) -> io::Result<()> {
+    let place = root.resolve(&mode.path, LastLink::Keep, Parents::MustExist);
+    // An upper layer may have removed or replaced the folder.
+    let Ok(folder) = place.and_then(|place| place.open(OFlag::O_DIRECTORY)) else { return Ok(()) };
+    if user_ids == UserIds::All {
+        fchown(&folder, Some(mode.uid.into()), Some(mode.gid.into()))?;
+    }
+    Ok(fchmod(&folder, Mode::from_bits_truncate(mode.mode))?)
+}
+
+/// `apt-get` would switch to another user for its downloads, and fail.
+fn keep_apt_root(root: &Jail) -> io::Result<()> {
+    let place = root.resolve(Path::new("etc/apt/apt.conf.d/00muster"), LastLink::Keep, Parents::MustExist)?;
+    let mut file = File::from(place.open(OFlag::O_WRONLY | OFlag::O_CREAT | OFlag::O_EXCL)?);
+    file.write_all(b"APT::Sandbox::User \"root\";\n")
+}
+
+fn bind(root: &Jail, mount: &Mount) -> io::Result<Tree> {
+    let tree = match &mount.source {
+        Source::Machine(path) => Tree::at(path)?,
+        Source::Volume { folder, sub_path } => part_of_volume(folder, sub_path)?,
+    };
+    let is_shared = matches!(mount.source, Source::Machine(_));
+    // Other pods read the same files, so not even a mount point may appear among them.
+    tree.restrict(if is_shared && mount.is_read_only { NO_DEVICES | READ_ONLY } else { NO_DEVICES })?;
+    tree.attach(root, &mount.target)?;
+    if is_shared {
+        open_way_to(root, &mount.target);
+    }
+    Ok(tree)
+}
+
+/// Creates a missing `subPath` as a folder, as the kubelet does.
+fn part_of_volume(folder: &Path, sub_path: &Path) -> io::Result<Tree> {
+    let place = Jail::open(folder)?.resolve(sub_path, LastLink::Follow, Parents::Create(0o777))?;
+    let source = place.open(OFlag::O_PATH).or_else(|_| place.folder(0o777))?;
+    Tree::of(&source)
+}
+
+/// Lets every user reach a mount. The agent's folders may lie below `/root`, which images close.
+fn open_way_to(root: &Jail, target: &Path) {
+    for path in target.ancestors().skip(1) {
+        let opened = root.resolve(path, LastLink::Follow, Parents::MustExist).and_then(|it| it.folder(0o755));
+        let Ok(folder) = opened else { continue };
+        let Ok(mode) = fstat(&folder).map(|stat| Mode::from_bits_truncate(stat.st_mode)) else { continue };
+        let passable = Mode::S_IXGRP | Mode::S_IXOTH;
+        if !mode.contains(passable) {
+            let _read_only = fchmod(&folder, mode | passable);
+        }
+    }
+}
+
+fn describe(mount: &Mount) -> String {
+    let source = match &mount.source {
+        Source::Machine(path) => path.display().to_string(),
+        Source::Volume { folder, .. } => {
+            format!("volume {}", folder.file_name().unwrap_or_default().display())
+        }
+    };
+    format!("mount {source} at {}", mount.target.display())
+}
+
+/// The old root is stacked on the new one, and then detached: see pivot_root(2).
+fn pivot(root: &Path) -> nix::Result<()> {
+    chdir(root)?;
+    pivot_root(".", ".")?;
+    umount2(".", MntFlags::MNT_DETACH)?;
+    chdir("/")
+}

@@ -1,0 +1,150 @@
+//! Finds a container's user in its image, and makes this process that user.
+
+use std::fs;
+use std::io::{self, Read};
+use std::os::fd::{AsFd, BorrowedFd};
+use std::os::unix::fs::{MetadataExt, lchown};
+use std::path::Path;
+
+use anyhow::{Context, Result};
+use nix::sched::{CloneFlags, unshare};
+use nix::sys::prctl;
+use nix::sys::stat::{SFlag, fstat};
+use nix::unistd::{Gid, fchown, isatty, setgroups, setresgid, setresuid};
+
+use crate::{Jail, User};
+
+const TABLE_BYTES_MAX: u64 = 16 << 20;
+
+/// A user with everything that the image says about it.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Account {
+    pub(crate) uid: u32,
+    gid: u32,
+    groups: Vec<u32>,
+    pub(crate) home: String,
+}
+
+impl Account {
+    /// Looks the user up in the current root.
+    pub(crate) fn of(user: &User) -> Result<Account> {
+        let root = Jail::open(Path::new("/"))?;
+        Account::find(user, &table(&root, "/etc/passwd"), &table(&root, "/etc/group"))
+    }
+
+    fn find(wanted: &User, passwd: &str, group: &str) -> Result<Account> {
+        let user = if wanted.user.is_empty() { "0" } else { &wanted.user };
+        let entry = row(passwd, user);
+        let field = |position: usize| entry.as_ref().and_then(|fields| fields.get(position).copied());
+        let uid = field(2).unwrap_or(user).parse().ok();
+        let uid = uid.with_context(|| format!("the image has no user {user}; set runAsUser"))?;
+        let gid = match wanted.group.as_str() {
+            "" => Some(field(3).and_then(|gid| gid.parse().ok()).unwrap_or(0)),
+            name => row(group, name).map_or(name, |fields| fields[2]).parse().ok(),
+        };
+        let gid = gid.with_context(|| format!("the image has no group {}; set runAsGroup", wanted.group))?;
+
+        let has_user = |members: &&str| members.split(',').any(|member| Some(member) == field(0));
+        let memberships = rows(group).filter(|fields| fields.get(3).is_some_and(has_user));
+        let mut groups = vec![gid];
+        groups.extend(memberships.filter_map(|fields| fields[2].parse::<u32>().ok()));
+        groups.extend(&wanted.more_groups);
+        groups.sort_unstable();
+        groups.dedup();
+        let home = field(5).filter(|home| !home.is_empty()).unwrap_or("/").to_owned();
+        Ok(Account { uid, gid, groups, home })
+    }
+
+    /// Takes the account's real ids. The capabilities stay permitted until they are set.
+    pub(crate) fn assume(&self) -> io::Result<()> {
+        self.take_streams()?;
+        prctl::set_keepcaps(true)?;
+        setgroups(&self.groups.iter().copied().map(Gid::from_raw).collect::<Vec<_>>())?;
+        setresgid(self.gid.into(), self.gid.into(), self.gid.into())?;
+        Ok(setresuid(self.uid.into(), self.uid.into(), self.uid.into())?)
+    }
+
+    /// Enters a user namespace in which the pod's only user has the account's ids. It has no power over the mounts.
+    pub(crate) fn appear(&self) -> io::Result<()> {
+        unshare(CloneFlags::CLONE_NEWUSER)?;
+        fs::write("/proc/self/uid_map", format!("{} 0 1", self.uid))?;
+        fs::write("/proc/self/gid_map", format!("{} 0 1", self.gid))
+    }
+
+    /// Gives a folder and its content to the account. No link is followed.
+    pub(crate) fn own(&self, folder: &Path) -> io::Result<()> {
+        if fs::symlink_metadata(folder)?.uid() == self.uid {
+            return Ok(());
+        }
+        let mut paths = vec![folder.to_owned()];
+        while let Some(path) = paths.pop() {
+            lchown(&path, Some(self.uid), Some(self.gid))?;
+            if fs::symlink_metadata(&path)?.is_dir() {
+                for entry in fs::read_dir(&path)? {
+                    paths.push(entry?.path());
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Only the owner of a pipe can open it again, as a program does that logs to `/dev/stdout`.
+    fn take_streams(&self) -> io::Result<()> {
+        let is_pipe = |stream: BorrowedFd<'_>| {
+            fstat(stream).is_ok_and(|stat| stat.st_mode & SFlag::S_IFMT.bits() == SFlag::S_IFIFO.bits())
+        };
+        for stream in [io::stdin().as_fd(), io::stdout().as_fd(), io::stderr().as_fd()] {
+            if is_pipe(stream) || isatty(stream) == Ok(true) {
+                fchown(stream, Some(self.uid.into()), None)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// An image need not have the file.
+fn table(root: &Jail, path: &str) -> String {
+    let mut bytes = Vec::new();
+    let _missing = root.read(path).and_then(|file| file.take(TABLE_BYTES_MAX).read_to_end(&mut bytes));
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+/// Both tables have a name in their first column and its number in the third.
+fn rows(table: &str) -> impl Iterator<Item = Vec<&str>> {
+    table.lines().map(|line| line.split(':').collect::<Vec<_>>()).filter(|fields| fields.len() > 2)
+}
+
+/// A number is never taken for a name, or an image could turn `runAsUser: 1000` into root.
+fn row<'a>(table: &'a str, name_or_number: &str) -> Option<Vec<&'a str>> {
+    match name_or_number.parse::<u32>() {
+        Ok(number) => rows(table).find(|fields| fields[2].parse() == Ok(number)),
+        Err(_) => rows(table).find(|fields| fields[0] == name_or_number),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn users_are_found_by_name_or_number() {
+        let passwd = "1000:x:0:0::/trap:\nroot:x:0:0::/root:\n\napp:x:1000:100::/home/app:/bin/sh\n";
+        let group = "users:x:100:\nvideo:x:44:other,app\n";
+        let find = |user: &str, own: &str| {
+            Account::find(&User { user: user.into(), group: own.into(), more_groups: vec![7] }, passwd, group)
+        };
+        let account = |uid, gid, groups: &[u32], home: &str| Account {
+            uid,
+            gid,
+            groups: groups.into(),
+            home: home.into(),
+        };
+        assert_eq!(find("app", "").unwrap(), account(1000, 100, &[7, 44, 100], "/home/app"));
+        assert_eq!(find("1000", "video").unwrap(), account(1000, 44, &[7, 44], "/home/app"));
+        assert_eq!(find("5", "").unwrap(), account(5, 0, &[0, 7], "/"));
+        assert_eq!(
+            find("nobody", "").unwrap_err().to_string(),
+            "the image has no user nobody; set runAsUser"
+        );
+    }
+}

@@ -1,0 +1,24 @@
+//! Pulls container images, and keeps their unpacked layers within a limit (decision 0136).
+//!
+//! ```text
+//!  Request --cached, and pulled with these logins before?--> Lease
+//!          --otherwise--> mirrors, then the registry --> manifest --> each missing layer:
+//!                         download --> verify, unpack into incoming/ --> layers/ --> Lease
+//! ```
+//!
+//! An image's layers stay as long as its [`Lease`] lives. Nothing in a registry or a layer is trusted.
+
+mod bounds;
+mod cache;
+mod image;
+mod logins;
+mod pull;
+mod registry;
+mod store;
+mod unpack;
+
+pub use cache::Lease;
+pub use image::{Config, Image};
+pub use logins::Logins;
+pub use registry::Registries;
+pub use store::{Pull, Request, Store};

@@ -1,0 +1,254 @@
+//! Unpacks one layer into a folder that an overlay can use.
+//!
+//! Devices and extended attributes are left out. Without root, so are owners and setuid bits.
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, ensure};
+use muster_container::{Jail, LastLink, Parents, Place, UserIds};
+use muster_mutant::mutant;
+use nix::errno::Errno;
+use nix::fcntl::{AtFlags, OFlag};
+use nix::libc;
+use nix::sys::stat::{Mode, SFlag, fchmod, fstatat, futimens, mknodat};
+use nix::sys::time::TimeSpec;
+use nix::unistd::{fchown, fchownat, linkat, symlinkat};
+use serde::{Deserialize, Serialize};
+use tar::{Entry, EntryType, Header};
+
+const WHITEOUT: &[u8] = b".wh.";
+const OPAQUE: &str = ".wh..wh..opq";
+/// Each entry is counted in whole blocks, so that a flood of empty files reaches the limit too.
+const BLOCK_BYTES: u64 = 4_096;
+/// The `tar` package reads the headers of an entry into memory.
+const HEADER_BYTES_MAX: u64 = 1 << 20;
+const BUFFER_BYTES: usize = 256 << 10;
+const IMPLIED_MAX: usize = 1_000;
+
+/// What an unpacked layer's folder does not show.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Unpacked {
+    /// The folders that it needs without listing them. They keep the settings of the layers below.
+    pub(crate) implied: BTreeSet<PathBuf>,
+    /// Whether it deletes everything below it.
+    pub(crate) hides_all: bool,
+}
+
+struct Unpacker<'a> {
+    folder: &'a Path,
+    jail: Jail,
+    user_ids: UserIds,
+    result: Unpacked,
+    buffer: Vec<u8>,
+}
+
+/// Unpacks a tar archive, which may be compressed with gzip or zstd. `take_room` is asked before bytes are written.
+pub(crate) fn unpack(
+    layer: impl Read,
+    folder: &Path,
+    user_ids: UserIds,
+    mut take_room: impl FnMut(u64) -> Result<()>,
+) -> Result<Unpacked> {
+    let jail = Jail::open(folder)?;
+    let mut unpacker =
+        Unpacker { folder, jail, user_ids, result: Unpacked::default(), buffer: vec![0; BUFFER_BYTES] };
+    let allowance = Cell::new(HEADER_BYTES_MAX);
+    let mut archive = tar::Archive::new(Rationed { inner: decompressed(layer)?, allowance: &allowance });
+    for entry in archive.entries()? {
+        let mut entry = entry?;
+        let path = entry.path()?.into_owned();
+        take_room(entry.size().div_ceil(BLOCK_BYTES).max(1).saturating_mul(BLOCK_BYTES))?;
+        allowance.set(entry.size().saturating_add(HEADER_BYTES_MAX));
+        let folders = unpacker.add(&path, &mut entry).with_context(|| path.display().to_string())?;
+        take_room(folders as u64 * BLOCK_BYTES)?;
+        io::copy(&mut entry, &mut io::sink())?;
+        allowance.set(HEADER_BYTES_MAX);
+    }
+    Ok(unpacker.result)
+}
+
+/// Goes by the first bytes, because some tools write a wrong media type.
+fn decompressed<'a>(layer: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
+    let mut layer = BufReader::with_capacity(BUFFER_BYTES, layer);
+    let mut magic = Vec::new();
+    layer.by_ref().take(4).read_to_end(&mut magic)?;
+    let whole: Box<dyn BufRead + 'a> = Box::new(io::Cursor::new(magic.clone()).chain(layer));
+    Ok(match magic[..] {
+        [0x1f, 0x8b, ..] => Box::new(flate2::bufread::MultiGzDecoder::new(whole)),
+        [0x28, 0xb5, 0x2f, 0xfd] | [0x50..=0x5f, 0x2a, 0x4d, 0x18] => {
+            Box::new(zstd::Decoder::with_buffer(whole)?)
+        }
+        _ => Box::new(whole),
+    })
+}
+
+impl Unpacker<'_> {
+    /// Returns the number of folders that the entry implies.
+    fn add(&mut self, path: &Path, entry: &mut Entry<'_, impl Read>) -> Result<usize> {
+        let mut place = self.jail.resolve(path, LastLink::Keep, Parents::Create(0o755))?;
+        let created = place.created.len();
+        let room = IMPLIED_MAX.saturating_sub(self.result.implied.len());
+        let implied = place.created.drain(..).filter(|folder| folder.to_str().is_some());
+        self.result.implied.extend(implied.take(room));
+
+        if place.name == OPAQUE {
+            self.result.hides_all |= place.path == Path::new(OPAQUE);
+            make_opaque(&place.parent)?;
+        } else if let Some(hidden) = place.name.as_bytes().strip_prefix(WHITEOUT) {
+            let name = OsStr::from_bytes(hidden).to_owned();
+            ensure!(!["", ".", ".."].map(OsStr::new).contains(&&*name), "it deletes no file");
+            hide(&Place { name, ..place })?;
+        } else if place.name != "." {
+            self.create(&place, entry)?;
+        }
+        Ok(created)
+    }
+
+    fn create(&mut self, place: &Place, entry: &mut Entry<'_, impl Read>) -> Result<()> {
+        let header = entry.header().clone();
+        let kind = header.entry_type();
+        if kind == EntryType::XGlobalHeader {
+            return Ok(());
+        }
+        let before = kind_at(place);
+        let keeps_folder = before == Some(SFlag::S_IFDIR) && kind.is_dir();
+        match before {
+            Some(SFlag::S_IFDIR) if !keeps_folder => fs::remove_dir_all(self.folder.join(&place.path))?,
+            Some(_) if !keeps_folder => fs::remove_file(self.folder.join(&place.path))?,
+            _ => {}
+        }
+        self.result.implied.remove(&place.path);
+
+        let name = place.name.as_os_str();
+        let file = match kind {
+            EntryType::Directory => {
+                let folder = place.folder(0o700)?;
+                // This layer has deleted the folder, and creates it anew.
+                if before == Some(SFlag::S_IFCHR) {
+                    make_opaque(&folder)?;
+                }
+                folder
+            }
+            EntryType::Symlink => return self.symlink(place, entry),
+            EntryType::Link => return self.hard_link(place, entry),
+            EntryType::Char | EntryType::Block => return Ok(()),
+            EntryType::Fifo => {
+                mknodat(&place.parent, name, SFlag::S_IFIFO, Mode::S_IRWXU, 0)?;
+                place.open(OFlag::O_NONBLOCK)?
+            }
+            _ => self.write(place, entry)?,
+        };
+        self.set_attributes(&file, &header)
+    }
+
+    fn write(&mut self, place: &Place, entry: &mut Entry<'_, impl Read>) -> Result<OwnedFd> {
+        let mut file = File::from(place.open(OFlag::O_WRONLY | OFlag::O_CREAT | OFlag::O_EXCL)?);
+        let mut left = entry.size();
+        while left > 0 {
+            let length = entry.read(&mut self.buffer)?;
+            ensure!(length > 0, "the layer ends within this file");
+            file.write_all(&self.buffer[..length])?;
+            left -= length as u64;
+        }
+        Ok(file.into())
+    }
+
+    fn symlink(&self, place: &Place, entry: &Entry<'_, impl Read>) -> Result<()> {
+        let target = entry.link_name()?.context("the link has no target")?;
+        symlinkat(&*target, &place.parent, place.name.as_os_str())?;
+        if self.user_ids == UserIds::All {
+            let (uid, gid) = owner(entry.header());
+            let flags = AtFlags::AT_SYMLINK_NOFOLLOW;
+            fchownat(&place.parent, place.name.as_os_str(), Some(uid.into()), Some(gid.into()), flags)?;
+        }
+        Ok(())
+    }
+
+    fn hard_link(&self, place: &Place, entry: &Entry<'_, impl Read>) -> Result<()> {
+        let target = entry.link_name()?.context("the link has no target")?;
+        if mutant!(hard_links_leave_the_layer) {
+            return Ok(fs::hard_link(self.folder.join(target), self.folder.join(&place.path))?);
+        }
+        let link = || -> io::Result<()> {
+            let old = self.jail.resolve(&target, LastLink::Keep, Parents::MustExist)?;
+            Ok(linkat(
+                &old.parent,
+                old.name.as_os_str(),
+                &place.parent,
+                place.name.as_os_str(),
+                AtFlags::empty(),
+            )?)
+        };
+        link().with_context(|| format!("its target {} must be a file of the same layer", target.display()))
+    }
+
+    fn set_attributes(&self, file: &OwnedFd, header: &Header) -> Result<()> {
+        let mut mode = Mode::from_bits_truncate(header.mode()?);
+        match self.user_ids {
+            UserIds::All => {
+                let (uid, gid) = owner(header);
+                fchown(file, Some(uid.into()), Some(gid.into()))?;
+            }
+            // The agent must be able to fill the folder, and to delete it.
+            UserIds::One if header.entry_type().is_dir() => mode |= Mode::S_IRWXU,
+            UserIds::One => mode -= Mode::S_ISUID | Mode::S_ISGID,
+        }
+        // A change of owner clears the setuid bits, so the mode comes afterwards.
+        fchmod(file, mode)?;
+        // Python compiles every module again whose time has changed.
+        let time = TimeSpec::new(header.mtime().ok().and_then(|time| time.try_into().ok()).unwrap_or(0), 0);
+        Ok(futimens(file, &time, &time)?)
+    }
+}
+
+/// Some tools leave these fields blank for root.
+fn owner(header: &Header) -> (u32, u32) {
+    let id = |field: io::Result<u64>| field.ok().and_then(|id| id.try_into().ok()).unwrap_or(0);
+    (id(header.uid()), id(header.gid()))
+}
+
+fn kind_at(place: &Place) -> Option<SFlag> {
+    let stat = fstatat(&place.parent, place.name.as_os_str(), AtFlags::AT_SYMLINK_NOFOLLOW).ok()?;
+    Some(SFlag::from_bits_truncate(stat.st_mode) & SFlag::S_IFMT)
+}
+
+/// Hides a name of the lower layers. What this layer has under that name stays.
+fn hide(place: &Place) -> io::Result<()> {
+    match kind_at(place) {
+        Some(SFlag::S_IFDIR) => make_opaque(&place.open(OFlag::O_DIRECTORY)?),
+        Some(_) => Ok(()),
+        None if mutant!(whiteouts_are_ignored) => Ok(()),
+        // The overlay's mark is the device 0:0, which any user may create.
+        None => Ok(mknodat(&place.parent, place.name.as_os_str(), SFlag::S_IFCHR, Mode::empty(), 0)?),
+    }
+}
+
+/// Hides what the lower layers have in a folder.
+fn make_opaque(folder: &OwnedFd) -> io::Result<()> {
+    let name = c"user.overlay.opaque";
+    // SAFETY: both pointers are to static C strings, and the value has the given length.
+    let answer = unsafe { libc::fsetxattr(folder.as_raw_fd(), name.as_ptr(), c"y".as_ptr().cast(), 1, 0) };
+    Ok(Errno::result(answer).map(drop)?)
+}
+
+/// Fails when more is read than allowed.
+struct Rationed<'a, R> {
+    inner: R,
+    allowance: &'a Cell<u64>,
+}
+
+impl<R: Read> Read for Rationed<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = self.inner.read(buffer)?;
+        let left = self.allowance.get().checked_sub(length as u64);
+        self.allowance.set(left.ok_or_else(|| io::Error::other("an entry has more than 1 MiB of headers"))?);
+        Ok(length)
+    }
+}

@@ -1,0 +1,196 @@
+//! Turns a pod into a folder with the spec for its shim.
+
+use std::collections::BTreeMap;
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use nix::sched::{CpuSet, sched_getaffinity};
+use nix::unistd::Pid;
+
+use super::ProcessBackend;
+use crate::backend::error::check_pod_security;
+use crate::backend::folder::system;
+use crate::backend::process::container_plan::ContainerPlan;
+use crate::backend::process::gang_ports::Port;
+use crate::backend::process::images::{InImages, Pulled};
+use crate::backend::process::template::{self, Machine, PodPlan};
+use crate::backend::process::{disk, files};
+use crate::backend::{BackendError, PodId, PodSpec, team_cache};
+use crate::shim::clock::{Clock, SystemClock};
+use crate::shim::confidential::Confidential;
+use crate::shim::deadline::{Deadline, Due, FenceGrant};
+use crate::shim::identity::boot_id;
+use crate::shim::server::Server;
+use crate::shim::spec::{ContainerSpec, DiskLimits, LOG_FILE, ResourceLimits, ShimSpec};
+
+/// Open file limit, enough for common training programs. Capped at the current hard limit.
+const OPEN_FILES: u64 = 1 << 20;
+const FULL_CACHE: &str = "the namespace's cache is full, so this pod has an empty one; it is emptied when its pods have ended, and \
+                          teamCache.size in the member's entry sets its size";
+
+impl ProcessBackend {
+    /// Creates the pod's folder and spec. Keeps those of an earlier start with the same id.
+    pub(super) fn prepare(&self, mut pod: PodSpec, pulled: Option<Pulled>) -> Result<Prepared, BackendError> {
+        let (ports, servers) = self.reserve_ports(&mut pod)?;
+        let work = self.folders.work(&pod.id);
+        let cache = self.give_cache(&mut pod, pulled.is_some())?;
+        let images = self.images.as_deref().zip(pulled);
+        let images =
+            images.map(|(images, pulled)| InImages::new(images, pulled, &mut pod, &work, cache.as_deref()));
+        let images = images.transpose()?;
+        files::add_to_template(&mut pod, &work, images.is_some())?;
+        let pod = &pod;
+        let machine = Machine {
+            inherited: &if images.is_some() { BTreeMap::new() } else { self.inherited_by(pod, &work) },
+            work: &work,
+            can_mount: self.isolation.can_fence(),
+            images: images.as_ref(),
+            limits: &self.limits,
+        };
+        let mut plan = template::read(pod, &machine)?;
+        if cache.as_ref().is_some_and(|cache| cache.starts_with(files::scratch(&work))) {
+            plan.warnings.push(FULL_CACHE.to_owned());
+        }
+        let (warnings, confidential) =
+            (std::mem::take(&mut plan.warnings), std::mem::take(&mut plan.confidential));
+        if let Ok(dir) = self.folders.existing(&pod.id) {
+            self.open.add(&pod.id);
+            return Ok(Prepared { dir, warnings, confidential, ports, cpus: pinned_cpus(pod) });
+        }
+        check_pod_security(pod)?;
+        if pod.fence.is_some_and(|grant| is_due(grant, plan.grace_ms)) {
+            return Err(BackendError::TooLate(pod.id.clone()));
+        }
+        if let Some(pod_files) = &pod.files {
+            files::create(pod_files, &work)?;
+        }
+        for container in plan.containers.iter().filter(|container| container.working_dir.starts_with(&work)) {
+            std::fs::create_dir_all(&container.working_dir).map_err(system("make the working folder"))?;
+        }
+        let mut spec = self.shim_spec(pod, plan, servers, !confidential.is_empty())?;
+        spec.datasets.extend(cache);
+        let dir = self.folders.create(&pod.id, &spec)?;
+        self.open.add(&pod.id);
+        Ok(Prepared { dir, warnings, confidential, ports, cpus: pinned_cpus(pod) })
+    }
+
+    /// Returns the variables that a command on the machine starts with.
+    fn inherited_by(&self, pod: &PodSpec, work: &Path) -> BTreeMap<String, String> {
+        let mut inherited = self.inherited.clone();
+        if self.users.is_some() {
+            // The user has no entry in /etc/passwd, and cannot enter the agent's home.
+            inherited.insert("HOME".to_owned(), work.to_string_lossy().into_owned());
+            inherited
+                .extend(["USER", "LOGNAME"].map(|name| (name.to_owned(), pod.identity.namespace.clone())));
+        }
+        inherited
+    }
+
+    /// Returns the folder of the pod's cache, if it wants one. A cache that cannot be used costs time, but fails no job.
+    fn give_cache(&self, pod: &mut PodSpec, has_images: bool) -> Result<Option<PathBuf>, BackendError> {
+        if !team_cache::is_wanted(pod) {
+            return Ok(None);
+        }
+        let shared = self.caches.enter(&pod.id, &pod.identity.namespace, self.user_of(pod)?);
+        let shared =
+            shared.inspect_err(|error| tracing::warn!(pod = %pod.id, %error, "cannot use the cache"));
+        let folder = shared
+            .unwrap_or_default()
+            .unwrap_or_else(|| files::scratch(&self.folders.work(&pod.id)).join("cache"));
+        std::fs::create_dir_all(&folder).map_err(system("make the pod's cache"))?;
+        if has_images {
+            // A team's images have different users. The folder above keeps the machine's users out.
+            std::fs::set_permissions(&folder, Permissions::from_mode(0o777))
+                .map_err(system("open the pod's cache"))?;
+        }
+        team_cache::announce(pod, &folder.to_string_lossy());
+        Ok(Some(folder))
+    }
+
+    fn user_of(&self, pod: &PodSpec) -> Result<Option<u32>, BackendError> {
+        self.users.as_ref().map(|users| users.uid_of(&pod.identity.namespace)).transpose()
+    }
+
+    fn shim_spec(
+        &self,
+        pod: &PodSpec,
+        plan: PodPlan,
+        servers: Vec<Server>,
+        is_confidential: bool,
+    ) -> Result<ShimSpec, BackendError> {
+        let is_single = plan.containers.len() == 1;
+        let default_limit = || disk::default_limit(&self.config.state).map_err(system("look at the disk"));
+        let pod_bytes = plan.limits.pod_bytes.map_or_else(default_limit, Ok)?;
+        let user = if plan.sandbox.is_some() { None } else { self.user_of(pod)? };
+        let containers =
+            plan.containers.into_iter().map(|plan| self.container_spec(&pod.id, plan, is_single, user));
+        Ok(ShimSpec {
+            version: ShimSpec::VERSION,
+            pod: pod.identity.clone(),
+            boot_id: boot_id().map_err(system("read the boot id"))?,
+            containers: containers.collect::<Result<_, _>>()?,
+            sandbox: plan.sandbox,
+            grace_ms: plan.grace_ms,
+            fence: pod.fence,
+            isolation: self.config.isolation,
+            restart: plan.restart,
+            volumes: plan.volumes,
+            is_confidential,
+            servers,
+            disk: DiskLimits { pod_bytes: Some(pod_bytes), ..plan.limits },
+            active_deadline_ms: plan.active_deadline_ms,
+            datasets: pod.data.iter().map(|data| data.files.clone()).collect(),
+        })
+    }
+
+    fn container_spec(
+        &self,
+        pod: &PodId,
+        plan: ContainerPlan,
+        is_single: bool,
+        user: Option<u32>,
+    ) -> Result<ContainerSpec, BackendError> {
+        let log = if is_single { LOG_FILE.to_owned() } else { format!("{LOG_FILE}-{}", plan.name) };
+        Ok(ContainerSpec {
+            cgroup: self.limits.create(pod, &plan.name, plan.limits)?,
+            image: plan.image,
+            log: PathBuf::from(log),
+            name: plan.name,
+            argv: plan.argv,
+            env: plan.env,
+            working_dir: plan.working_dir,
+            limits: ResourceLimits { core_bytes: 0, open_files: OPEN_FILES },
+            log_cap_bytes: self.config.log_cap_bytes,
+            role: plan.role,
+            mounts: plan.mounts,
+            input: plan.input,
+            tty: plan.tty,
+            user,
+        })
+    }
+}
+
+/// A pod that is ready to be launched.
+pub(super) struct Prepared {
+    pub(super) dir: PathBuf,
+    pub(super) warnings: Vec<String>,
+    pub(super) confidential: Confidential,
+    /// The attempt's reserved ports.
+    pub(super) ports: Vec<Port>,
+    pub(super) cpus: Option<CpuSet>,
+}
+
+/// Returns those of a pod's CPUs that the agent may use itself, or `None` if the pod is not pinned to any.
+fn pinned_cpus(pod: &PodSpec) -> Option<CpuSet> {
+    let allowed = sched_getaffinity(Pid::from_raw(0)).ok()?;
+    let mut cpus = CpuSet::new();
+    for cpu in pod.gpu_access.cpus.iter().filter(|cpu| allowed.is_set(**cpu) == Ok(true)) {
+        cpus.set(*cpu).ok()?;
+    }
+    (cpus != CpuSet::new()).then_some(cpus)
+}
+
+fn is_due(grant: FenceGrant, grace_ms: u64) -> bool {
+    Deadline::new(grant, grace_ms).due(SystemClock.now()) != Due::Nothing
+}
