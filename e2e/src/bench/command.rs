@@ -126,6 +126,8 @@ enum Name {
     Transfer,
     /// A checkpoint folder on both kinds of member, beside rclone. Not part of `all`
     Checkpoint,
+    /// Images on a plain machine, beside Nomad, a kubelet and containerd. Not part of `all`
+    Containers,
     /// Uploads before and during the background verification of packs
     Verify,
     /// Idle reclaim: its delay, healthy jobs that it spares, a replay of duty cycles, and the leader's CPU at 16,000 GPUs
@@ -185,6 +187,7 @@ impl Name {
             Name::Kube => bench("kube", kube::measure, kube::targets),
             Name::Transfer => bench("transfer", transfer::measure, transfer::targets),
             Name::Checkpoint => bench("checkpoint", checkpoint::measure, checkpoint::targets),
+            Name::Containers => bench("containers", super::containers::measure, super::containers::targets),
             Name::Verify => bench("verify", super::verify::measure, super::verify::targets),
             Name::Idle => bench("idle", idle::measure, idle::targets),
             Name::Scrape => bench("scrape", scrape::measure, scrape::targets),
@@ -199,7 +202,12 @@ impl Name {
                 let all = Name::value_variants().iter().filter(|name| {
                     !matches!(
                         name,
-                        Name::All | Name::EchoServer | Name::Kube | Name::Transfer | Name::Checkpoint
+                        Name::All
+                            | Name::EchoServer
+                            | Name::Kube
+                            | Name::Transfer
+                            | Name::Checkpoint
+                            | Name::Containers
                     )
                 });
                 all.flat_map(|name| name.benches()).collect()

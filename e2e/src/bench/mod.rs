@@ -18,6 +18,7 @@ mod checkpoint;
 mod command;
 mod console;
 mod console_pages;
+mod containers;
 mod context;
 mod create;
 mod disk;
