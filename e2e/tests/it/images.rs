@@ -5,7 +5,10 @@ use muster_e2e::tools::{Tool, or_skip};
 use crate::sandbox;
 
 fn passes(session: &str) {
-    let Some([kubectl]) = or_skip([Tool::Kubectl134]).filter(|_| sandbox::is_available()) else { return };
+    let Some([kubectl]) = or_skip([Tool::Kubectl134]) else { return };
+    if !sandbox::is_available() {
+        return;
+    }
     // The session becomes the first process of its namespace, and can then end all others.
     let script = format!("exec bash \"$CHECKOUT\"/e2e/images/{session}");
     if let Err(output) = sandbox::run(&script, &[("kubectl", &kubectl)]) {

@@ -51,7 +51,7 @@ impl Meter {
         Meter { form, rest: Vec::new(), usage: None, events: 0 }
     }
 
-    /// Reads a part of the answer, and returns what the caller gets now.
+    /// Counts the tokens in a chunk of the response, and returns the bytes to forward to the client.
     pub fn feed(&mut self, part: Bytes) -> Bytes {
         self.rest.extend_from_slice(&part);
         if self.form == Form::Whole {
@@ -68,7 +68,7 @@ impl Meter {
         if self.form == Form::Events { part } else { lines }
     }
 
-    /// Returns what the caller has not got at the end of the answer.
+    /// Returns the bytes that `feed` has held back. Call it when the response ends.
     pub fn finish(&mut self) -> Bytes {
         let lines = self.read_lines(if self.form == Form::Whole { 0 } else { self.rest.len() });
         if self.form == Form::EventsWithoutUsage { lines } else { Bytes::new() }

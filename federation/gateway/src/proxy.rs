@@ -162,7 +162,7 @@ impl Proxy {
         Ok(Admission::of(service, caller, &grant))
     }
 
-    /// Reads a prompt that is no longer than what a second try needs anyway. All other bodies stream.
+    /// Buffers a prompt of up to `KEPT_MAX_BYTES` to route by its prefix; a retry keeps that much anyway. Other bodies stream.
     async fn passage(&self, id: &str, head: Parts, body: Body) -> Result<Passage, Refusal> {
         let is_short = body.size_hint().upper().is_some_and(|bytes| bytes <= KEPT_MAX_BYTES as u64);
         if !is_short || !has_prompt(&head) {

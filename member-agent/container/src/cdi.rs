@@ -1,4 +1,4 @@
-//! Reads the files of the Container Device Interface, in which a vendor's tool lists what a container needs for a GPU.
+//! Reads Container Device Interface (CDI) files. They list the devices, mounts and hooks that a container needs for a GPU.
 
 use std::fs;
 use std::path::{Path, PathBuf};

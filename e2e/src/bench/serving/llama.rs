@@ -1,4 +1,4 @@
-//! SmolLM2-135M-Instruct in `llama-server`, on the CPU: the time to the first token, and what a wake-up adds.
+//! Measures the time to the first token and the delay of a wake-up, with SmolLM2-135M-Instruct in `llama-server` on the CPU.
 //!
 //! Four replicas serve eight conversations, one request at a time. The peer is the same Service without affinity, which
 //! it has at a path that the gateway does not read. The limit of a wake-up is the server's start outside Muster.

@@ -92,9 +92,9 @@ pub async fn install() -> anyhow::Result<Exit> {
     let gpu_problem =
         muster_member_agent::doctor::cdi_problem(tempfile::tempdir()?.path(), settings.as_ref());
     let is_able = images.is_ok() && gpu_problem.is_none();
-    warnings.extend(
-        gpu_problem.filter(|_| runs_images).map(|problem| format!("jobs with GPUs will wait: {problem}")),
-    );
+    if runs_images && let Some(problem) = gpu_problem {
+        warnings.push(format!("jobs with GPUs will wait: {problem}"));
+    }
     let outcome = Outcome { runs_images, could_run_images: is_able && !runs_images, warnings };
     screen::print(&format!("\n{ANSWER}{}\n", serde_json::to_string(&outcome)?))?;
     Ok(Exit::Done)

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::MemberEntry;
 
-/// See docs/operate/machines.md.
+/// The `images` section of a member's entry. docs/operate/machines.md describes its fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 pub struct ImagesEntry {

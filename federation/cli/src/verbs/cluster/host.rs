@@ -44,7 +44,6 @@ pub struct Host {
     ssh: SshArgs,
 }
 
-/// What a host says about itself.
 pub struct Facts {
     pub architecture: String,
     /// The folder below which its agents are installed, unless the user names one.

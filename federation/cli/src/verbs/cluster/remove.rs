@@ -47,7 +47,9 @@ pub(super) async fn run(args: &RemoveArgs) -> anyhow::Result<Exit> {
         if !is_ready(cluster) {
             check_without_contact(&api, name, args.force).await?;
         }
-        if let Some(Installed { host, .. }) = Installed::of(cluster, &args.ssh).filter(|_| !args.force) {
+        if !args.force
+            && let Some(Installed { host, .. }) = Installed::of(cluster, &args.ssh)
+        {
             host.examine()
                 .await
                 .map_err(|it| it.about(name).advised("or add --force to leave its agent there"))?;

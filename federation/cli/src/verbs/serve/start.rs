@@ -22,7 +22,7 @@ const LOG_LINES: u32 = 15;
 
 enum Stage {
     Ready(Value),
-    /// What the service waits for.
+    /// The service is not ready yet, for this reason.
     Starting(String),
 }
 

@@ -145,10 +145,10 @@ fn is_leftover(path: &str) -> bool {
 
 /// Removes the numbers from a part such as `model-00001-of-00003.gguf`.
 fn whole_name(path: &str) -> &str {
-    let numbered = path
-        .rsplit_once("-of-")
-        .filter(|_| ending(path) == GGUF)
-        .and_then(|(start, _)| start.rsplit_once('-'));
+    if ending(path) != GGUF {
+        return path;
+    }
+    let numbered = path.rsplit_once("-of-").and_then(|(start, _)| start.rsplit_once('-'));
     numbered.filter(|(_, number)| number.parse::<u32>().is_ok()).map_or(path, |(name, _)| name)
 }
 
