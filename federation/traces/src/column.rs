@@ -12,7 +12,10 @@ pub enum Column {
     TimeLimit,
     Gpus,
     GpuMilli,
-    Tres,
+    AllocTres,
+    ReqTres,
+    AllocGres,
+    ReqGres,
     Nodes,
     CpuMilli,
     MemoryMib,
@@ -25,7 +28,7 @@ pub enum Column {
 }
 
 /// The names of each column in lower case and without punctuation. The first one that a file has counts.
-const NAMES: [(Column, &str); 19] = [
+const NAMES: [(Column, &str); 22] = [
     (Column::JobId, "jobid jobidraw"),
     (Column::Submit, "submit submitted submittime submittedtime timestamp creationtime"),
     (Column::Eligible, "eligible"),
@@ -35,7 +38,10 @@ const NAMES: [(Column, &str); 19] = [
     (Column::TimeLimit, "timelimit"),
     (Column::Gpus, "gpus numgpus numgpu gpunum gpu"),
     (Column::GpuMilli, "gpumilli"),
-    (Column::Tres, "alloctres reqtres allocgres reqgres"),
+    (Column::AllocTres, "alloctres"),
+    (Column::ReqTres, "reqtres"),
+    (Column::AllocGres, "allocgres"),
+    (Column::ReqGres, "reqgres"),
     (Column::Nodes, "nodes nnodes allocnodes nodenum"),
     (Column::CpuMilli, "cpumilli"),
     (Column::MemoryMib, "memorymib"),
@@ -47,12 +53,22 @@ const NAMES: [(Column, &str); 19] = [
     (Column::PriorityClass, "priorityclass"),
 ];
 
+/// Slurm's columns with a job's resources, the most reliable first.
+pub const RESOURCES: [Column; 4] = [Column::AllocTres, Column::ReqTres, Column::AllocGres, Column::ReqGres];
+/// The columns of `sacct` whose text may hold its separator.
+const FREE_TEXT: [&str; 7] =
+    ["jobname", "constraints", "comment", "admincomment", "systemcomment", "workdir", "submitline"];
+
 /// The positions of the known columns in a file.
 #[derive(Default)]
 pub struct Header {
     positions: [Option<usize>; NAMES.len()],
     /// The number of columns up to the last one with a name.
     pub width: usize,
+    /// The number of all cells.
+    pub cells: usize,
+    /// The positions of the columns with free text.
+    pub free_text: Vec<usize>,
     /// A known name that several columns have.
     repeated: Option<&'static str>,
 }
@@ -62,7 +78,9 @@ impl Header {
         let plain = |cell: &str| cell.to_lowercase().replace(|c: char| !c.is_alphanumeric(), "");
         let given: Vec<String> = cells.iter().map(|cell| plain(cell.as_ref())).collect();
         let width = given.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
-        let mut header = Header { width, ..Header::default() };
+        let free_text =
+            (0..width).filter(|position| FREE_TEXT.contains(&given[*position].as_str())).collect();
+        let mut header = Header { width, cells: given.len(), free_text, ..Header::default() };
         for (column, names) in NAMES {
             let Some(name) = names.split(' ').find(|name| given.iter().any(|cell| cell == name)) else {
                 continue;
@@ -83,6 +101,10 @@ impl Header {
         self.position(column).is_some()
     }
 
+    pub fn is_of_slurm(&self) -> bool {
+        RESOURCES.into_iter().any(|column| self.has(column))
+    }
+
     pub fn known(&self) -> usize {
         self.positions.iter().flatten().count()
     }
@@ -98,7 +120,7 @@ impl Header {
                 "duration (or start and end)",
                 self.has(Column::Duration) || self.has(Column::Start) && self.has(Column::End),
             ),
-            ("gpus (or AllocTRES)", self.has(Column::Gpus) || self.has(Column::Tres)),
+            ("gpus (or AllocTRES)", self.has(Column::Gpus) || self.is_of_slurm()),
         ];
         let missing: Vec<&str> =
             needs.iter().filter(|(_, is_there)| !is_there).map(|(name, _)| *name).collect();

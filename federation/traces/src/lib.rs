@@ -1,7 +1,7 @@
 //! Reads job histories: Slurm's `sacct`, Microsoft's Philly, Alibaba's openb, and plain CSV.
 //!
 //! ```text
-//!  bytes --table | philly--> cells by column --row--> jobs | skipped, with a reason
+//!  bytes --table | philly | slurm_json--> cells by column --row--> jobs | skipped, with a reason
 //! ```
 //!
 //! The formats differ mostly in the names of their columns, so one reader serves them all. Files are streamed. Encodings,
@@ -10,6 +10,7 @@
 mod column;
 mod philly;
 mod row;
+mod slurm_json;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -34,9 +35,11 @@ pub fn read(input: &mut dyn Read, options: &Options) -> Result<Trace, String> {
     let start = start_of(&mut input, START_BYTES).map_err(|error| error.to_string())?;
     let whole = start.as_slice().chain(input);
     let mut trace = match start.trim_ascii_start() {
-        [b'[' | b'{', ..] => philly::read(whole, options)?,
+        [b'[', ..] => philly::read(whole, options)?,
+        [b'{', ..] => slurm_json::read(whole, options)?,
         _ => table::read(&start, whole, options)?,
     };
+    trace.cut_off_running_jobs();
     trace.jobs.sort_by_key(|job| job.submitted);
     if counts_days(&trace.jobs) {
         return Err(

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use muster_model::{DurationMs, TimeMs, mutant};
 
-use crate::column::{Column, Header};
-use crate::trace::{Fault, Job, Options, Request};
+use crate::column::{Column, Header, RESOURCES};
+use crate::trace::{Fault, Found, Job, Options, Request};
 use crate::values;
 
 /// The words that stand for a missing value.
@@ -23,13 +23,12 @@ pub struct Row<'a> {
 }
 
 impl Row<'_> {
-    /// Returns the job, and how many equal jobs the row stands for.
-    pub fn job(&self) -> Result<(Job, usize), Fault> {
+    pub fn job(&self) -> Result<Found, Fault> {
         if ["total", "sum"].iter().any(|word| self.cells[0].eq_ignore_ascii_case(word)) {
             return Err("a row of totals".into());
         }
         let id = self.text(Column::JobId);
-        if self.header.has(Column::Tres) && id.contains('.') && !mutant!(job_steps_are_jobs) {
+        if self.header.is_of_slurm() && id.contains('.') && !mutant!(job_steps_are_jobs) {
             return Err("a job step, which its job includes".into());
         }
         let submitted = self.time(Column::Submit)?.ok_or("no submit time")?;
@@ -40,12 +39,24 @@ impl Row<'_> {
         if start.is_some_and(|start| start < submitted) {
             return Err("starts before its submission".into());
         }
-        let duration = self.duration(start)?;
+        let lacks_end = self.header.has(Column::End) && self.value(Column::End).is_none();
+        let is_running = self.header.is_of_slurm() && start.is_some() && lacks_end;
+        let duration = if is_running { self.elapsed() } else { self.duration(start)? };
         // A job does not wait for GPUs while it is held or depends on another.
         let submitted = self.time(Column::Eligible)?.unwrap_or(submitted).max(submitted);
         let waited = start.map(|start| start.since(submitted));
         let copies = values::tasks(id).ok_or("an array range cannot be read; export with sacct --array")?;
-        Ok((Job { request: Arc::new(self.request()?), submitted, duration, waited }, copies))
+        let job = Job { request: Arc::new(self.request()?), submitted, duration, waited };
+        let has_identity = self.header.is_of_slurm() && !id.is_empty();
+        let identity =
+            has_identity.then(|| (format!("{id} {}", job.request.cluster), start.unwrap_or(submitted)));
+        Ok(Found { job, copies, identity, start, is_running })
+    }
+
+    /// Returns the time that a running job had used when it was exported, if the row has it.
+    fn elapsed(&self) -> DurationMs {
+        let elapsed = self.value(Column::Duration).and_then(|text| values::duration(text, self.options));
+        elapsed.unwrap_or_default().min(DURATION_MAX)
     }
 
     fn duration(&self, start: Option<TimeMs>) -> Result<DurationMs, Fault> {
@@ -78,7 +89,8 @@ impl Row<'_> {
             time_limit: self.value(Column::TimeLimit).and_then(|text| values::duration(text, self.options)),
             ..Request::default()
         };
-        match (self.milli(Column::Gpus)?, self.value(Column::Tres)) {
+        let resources = RESOURCES.into_iter().find_map(|column| self.value(column));
+        match (self.milli(Column::Gpus)?, resources) {
             (Some(gpu_milli), _) => {
                 let part = self.milli(Column::GpuMilli)?.map_or(1000, |milli| milli / 1000);
                 request.total.gpu_milli = if gpu_milli == 1000 { part } else { gpu_milli };
@@ -90,7 +102,8 @@ impl Row<'_> {
                 return Err("AllocTRES is cut off; export with sacct -P".into());
             }
             (None, Some(text)) => {
-                values::tres(text, &mut request, self.options).ok_or("AllocTRES cannot be read")?
+                values::tres(text, &mut request, self.options).ok_or("AllocTRES cannot be read")?;
+                self.find_gpus(&mut request);
             }
             (None, None) => return Err("no GPU count or allocation".into()),
         }
@@ -98,6 +111,21 @@ impl Row<'_> {
             return Err("more than 100,000 GPUs or nodes".into());
         }
         Ok(request)
+    }
+
+    /// Takes the GPUs from the first column that has any. Slurm leaves them out of its TRES by default.
+    fn find_gpus(&self, request: &mut Request) {
+        for column in RESOURCES {
+            let mut own = Request::default();
+            let is_read =
+                self.value(column).and_then(|text| values::tres(text, &mut own, self.options)).is_some();
+            if is_read && own.total.gpu_milli > 0 {
+                let nodes = if column == Column::ReqGres { request.nodes.unwrap_or(1) } else { 1 };
+                request.total.gpu_milli = own.total.gpu_milli.saturating_mul(nodes.into());
+                request.models = own.models;
+                return;
+            }
+        }
     }
 
     fn text(&self, column: Column) -> &str {

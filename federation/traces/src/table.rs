@@ -10,7 +10,7 @@ use muster_prices::{DecimalMark, date, text_of};
 
 use crate::column::{Column, Header};
 use crate::row::Row;
-use crate::trace::{Options, Trace};
+use crate::trace::{Fault, Found, Options, Trace};
 
 /// The header is among the first rows.
 const TITLE_ROWS_MAX: usize = 100;
@@ -46,16 +46,56 @@ pub fn read(start: &[u8], input: impl Read, options: &Options) -> Result<Trace, 
         if index <= titles || cells.iter().all(|cell| cell.bytes().all(|byte| byte == b'-')) {
             continue;
         }
-        let row = match cells.get(header.width..) {
-            Some(extra) if extra.iter().any(|cell| !cell.is_empty()) => {
-                Err("more cells than columns; quote cells that hold the separator".into())
-            }
-            None => Err("fewer cells than columns".into()),
-            Some(_) => Row { header: &header, cells: &cells, options }.job(),
-        };
+        let row = read_row(&cells, &layout, &header, options);
+        // Joined exports repeat their header.
+        if row.is_err() && Header::new(&cells).known() == header.known() {
+            continue;
+        }
         trace.add(parser.position().line() - 1 - line_ends_in(record.as_slice()) as u64, row, options)?;
     }
     Ok(trace)
+}
+
+fn read_row(
+    cells: &[Cow<'_, str>],
+    layout: &Layout,
+    header: &Header,
+    options: &Options,
+) -> Result<Found, Fault> {
+    let surplus = cells.len().saturating_sub(header.cells);
+    if matches!(layout, Layout::Separated(b'|')) && surplus > 0 && !header.free_text.is_empty() {
+        return without_surplus(cells, surplus, header, options);
+    }
+    match cells.get(header.width..) {
+        Some(extra) if extra.iter().any(|cell| !cell.is_empty()) => {
+            Err("more cells than columns; quote cells that hold the separator".into())
+        }
+        None => Err("fewer cells than columns".into()),
+        Some(_) => Row { header, cells, options }.job(),
+    }
+}
+
+/// Gives the surplus cells to a column of free text, in which `sacct` has not quoted its separator.
+fn without_surplus(
+    cells: &[Cow<'_, str>],
+    surplus: usize,
+    header: &Header,
+    options: &Options,
+) -> Result<Found, Fault> {
+    let read = |position: &usize| {
+        let cells = [&cells[..=*position], &cells[position + 1 + surplus..]].concat();
+        Row { header, cells: &cells, options }.job()
+    };
+    let mut readings: Vec<_> = header.free_text.iter().map(read).collect();
+    readings.sort_by_key(Result::is_err);
+    let mut jobs = readings.iter().flatten();
+    let first = jobs.next();
+    if jobs.any(|other| Some(other) != first) {
+        return Err(
+            "a bar in a text shifts the cells; export without JobName, or with --delimiter ';'".into()
+        );
+    }
+    readings.swap_remove(0)
 }
 
 /// Returns the row that names the most known columns, with its layout and the number of rows before it.

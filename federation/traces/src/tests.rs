@@ -49,12 +49,12 @@ const SACCT: &str = "JobID|JobName|Account|Submit|Start|End|AllocTRES|
 fn sacct_rows_become_jobs_or_reasons() {
     expect![[r#"
         2026-01-01T00:00:00Z 1d2h lab: 2 GPU, 8 CPU, 1 GiB [a100]
+        2026-01-01T00:00:00Z 1d2h lab: 1 GPU []
+        2026-01-01T00:00:00Z 2h lab: 1 GPU []
         2026-01-01T00:10:00Z 5m lab: 1 GPU []
         2026-01-01T00:10:00Z 5m lab: 1 GPU []
         1 from line 3: a job step, which its job includes
         1 from line 8: ends before its start
-        1 from line 7: has not ended
-        1 from line 10: more cells than columns; quote cells that hold the separator
         1 from line 5: never started
         1 from line 11: no submit time
         1 from line 9: starts before its submission
@@ -64,8 +64,42 @@ fn sacct_rows_become_jobs_or_reasons() {
 
 fn every_row_is_counted_once() {
     let trace = read(&mut SACCT.as_bytes(), &Options::default()).unwrap();
-    assert_eq!(trace.jobs.len(), 3);
-    assert_eq!(trace.skipped.values().map(|skipped| skipped.rows).sum::<u64>(), 7);
+    assert_eq!(trace.jobs.len(), 5);
+    assert_eq!(trace.skipped.values().map(|skipped| skipped.rows).sum::<u64>(), 5);
+}
+
+#[test]
+fn joined_exports_count_each_run_once() {
+    let header = "JobID|Account|Submit|Start|End|AllocTRES\n";
+    let monday = "7|lab|100|100|Unknown|gres/gpu=1\n8|lab|100|100|160|gres/gpu=2\n";
+    let tuesday =
+        "7|lab|100|100|700|gres/gpu=1\n8|lab|100|200|260|gres/gpu=2\n9|lab|400|400|Unknown|gres/gpu=3\n";
+    expect![[r#"
+        1970-01-01T00:01:40Z 10m lab: 1 GPU []
+        1970-01-01T00:01:40Z 1m lab: 2 GPU []
+        1970-01-01T00:01:40Z 1m lab: 2 GPU []
+        1970-01-01T00:06:40Z 5m lab: 3 GPU []
+        1 from line 5: a job that an earlier row has
+    "#]]
+    .assert_eq(&shown(&[header, monday, header, tuesday].concat()));
+}
+
+#[test]
+fn all_forms_of_sacct_give_the_same_job() {
+    let plain = shown("Account|Submit|Start|End|AllocTRES\nlab|100|100|160|gres/gpu:a100=4,node=2");
+    let json = r#"{"meta": {}, "jobs": [{"job_id": 1, "account": "lab", "time": {"submission": 100, "eligible": 0, "start": 100,
+        "end": 160, "limit": {"set": true, "infinite": true, "number": 0}}, "tres": {"allocated": [{"type": "node", "name": null,
+        "count": 2}, {"type": "gres", "name": "gpu:a100", "count": 4}]}}]}"#;
+    for text in [
+        "Account|Submit|Start|End|ReqTRES|ReqGRES\nlab|100|100|160|node=2|gpu:a100:2",
+        "Account|Submit|Start|End|AllocTRES|ReqTRES\nlab|100|100|160|node=2|gres/gpu:a100=4",
+        "JobName|Account|Submit|Start|End|AllocTRES|Constraints\na|lab|100|100|160|gres/gpu:a100=4,node=2|fast|large",
+        "JobName|Account|Submit|Start|End|AllocTRES|Constraints\na|b|lab|100|100|160|gres/gpu:a100=4,node=2|",
+        json,
+    ] {
+        assert_eq!(shown(text), plain, "{text}");
+    }
+    assert!(shown(&json.repeat(2)).starts_with(&format!("{plain}1 from line")));
 }
 
 #[test]
@@ -104,7 +138,7 @@ fn files_that_could_be_misread_are_refused_with_a_next_step() {
         "JobID|Submit|Elapsed|AllocTRES\n1_[1-4000000000]|5|5|gres/gpu=1",
         "submit,duration,gpus\n46083.375,5,1",
         "name,submit,duration,gpus\nTotal,9,5,1",
-        "{\"jobs\": []}",
+        "{\"rows\": []}",
     ];
     expect![[r#"
         is empty; name a file with jobs
@@ -116,7 +150,7 @@ fn files_that_could_be_misread_are_refused_with_a_next_step() {
         submit: the numbers look like a spreadsheet's days; format the times as dates
         1 from line 2: a row of totals
 
-        invalid type: map, expected Philly's list of jobs (export other histories as CSV, or with sacct -P) at line 1 column 1"#]].assert_eq(&files.map(shown).join("\n"));
+        has no `jobs`; export with sacct --json, or as CSV at line 1 column 12"#]].assert_eq(&files.map(shown).join("\n"));
 }
 
 #[test]
@@ -135,6 +169,7 @@ fn a_period_selects_jobs_of_a_trace_that_is_too_long() {
 #[test]
 fn mutants_are_caught() {
     muster_model::mutants::assert_each_is_caught(&[
+        ("repeated_rows_are_jobs", joined_exports_count_each_run_once),
         ("job_steps_are_jobs", every_row_is_counted_once),
         ("skipped_rows_are_not_counted", every_row_is_counted_once),
     ]);

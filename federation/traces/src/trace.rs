@@ -1,6 +1,6 @@
 //! The jobs of a trace, and the count of its skipped rows.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -26,7 +26,28 @@ pub struct Trace {
     pub jobs: Vec<Job>,
     /// The rows that gave no job, by reason.
     pub skipped: BTreeMap<&'static str, Skipped>,
+    /// The number of jobs that were still running. They end at the last time in the trace.
+    pub cut_off: usize,
     requests: HashSet<Arc<Request>>,
+    /// The position of each job by its identity.
+    positions: HashMap<Identity, usize>,
+    /// The starts of the jobs without an end, by position.
+    running: BTreeMap<usize, TimeMs>,
+    last_time: TimeMs,
+}
+
+/// A job's id with its cluster, and its start. Slurm reuses ids, and keeps one for all runs of a requeued job.
+type Identity = (String, TimeMs);
+
+/// The job of one row.
+#[derive(PartialEq)]
+pub(crate) struct Found {
+    pub job: Job,
+    /// The number of equal jobs that the row stands for.
+    pub copies: usize,
+    pub identity: Option<Identity>,
+    pub start: Option<TimeMs>,
+    pub is_running: bool,
 }
 
 /// The rows that were skipped for one reason.
@@ -37,7 +58,7 @@ pub struct Skipped {
 }
 
 /// One job that has run.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Job {
     pub request: Arc<Request>,
     pub submitted: TimeMs,
@@ -77,21 +98,28 @@ impl Default for Options {
 }
 
 impl Trace {
-    /// Adds the result of one row: a job and the number of its copies.
+    /// Adds the result of one row.
     pub(crate) fn add(
         &mut self,
         line: u64,
-        row: Result<(Job, usize), Fault>,
+        row: Result<Found, Fault>,
         options: &Options,
     ) -> Result<(), String> {
-        match row {
-            Ok((job, copies)) if copies > options.jobs_max - self.jobs.len() => {
+        match row.and_then(|found| self.unless_known(found)) {
+            Ok(Found { job, copies, .. }) if copies > options.jobs_max - self.jobs.len() => {
                 return Err(format!(
                     "line {line}, submitted {}: a replay takes at most {} jobs; choose a period with --since and --until",
                     job.submitted, options.jobs_max
                 ));
             }
-            Ok((mut job, copies)) => {
+            Ok(Found { mut job, copies, identity, start, is_running }) => {
+                let position = self.jobs.len();
+                self.positions.extend(identity.map(|identity| (identity, position)));
+                if let Some(start) = start
+                    && is_running
+                {
+                    self.running.extend((position..position + copies).map(|position| (position, start)));
+                }
                 match self.requests.get(&job.request) {
                     Some(equal) => job.request = Arc::clone(equal),
                     None => drop(self.requests.insert(Arc::clone(&job.request))),
@@ -105,6 +133,28 @@ impl Trace {
             Err(Fault::Stop(reason)) => return Err(format!("line {line}: {reason}")),
         }
         Ok(())
+    }
+
+    /// Skips a job that an earlier row has. Joined exports list a job on each day on which it ran, at first without its end.
+    fn unless_known(&mut self, found: Found) -> Result<Found, Fault> {
+        self.last_time =
+            self.last_time.max(found.start.unwrap_or(found.job.submitted).plus(found.job.duration));
+        let known = found.identity.as_ref().and_then(|identity| self.positions.get(identity));
+        let Some(&first) = known.filter(|_| !mutant!(repeated_rows_are_jobs)) else { return Ok(found) };
+        for position in first..first + found.copies {
+            if !found.is_running && self.running.remove(&position).is_some() {
+                self.jobs[position].duration = found.job.duration;
+            }
+        }
+        Err("a job that an earlier row has".into())
+    }
+
+    /// Ends the jobs that were still running.
+    pub(crate) fn cut_off_running_jobs(&mut self) {
+        self.cut_off = self.running.len();
+        for (position, start) in std::mem::take(&mut self.running) {
+            self.jobs[position].duration = self.last_time.since(start);
+        }
     }
 }
 

@@ -49,6 +49,12 @@ pub struct SimulateArgs {
     /// The order in dates such as 12/1/2026 [default: as the file's other dates show]
     #[arg(long, value_name = "ORDER", value_parser = ["dmy", "mdy"])]
     date_order: Option<String>,
+    /// Replay the history's GPU type FROM as the fleet's TO, such as volta=V100; may be repeated
+    #[arg(long, value_name = "FROM=TO", value_parser = renaming)]
+    gpu_type: Vec<(String, String)>,
+    /// Let each job take any GPU type; a history records the one that it got, not the one that it needs
+    #[arg(long, conflicts_with = "gpu_type")]
+    any_gpu_type: bool,
     #[command(flatten)]
     replay: ReplayArgs,
 }
@@ -66,6 +72,7 @@ pub fn run(args: &SimulateArgs) -> anyhow::Result<Exit> {
     let trace =
         trace.map_err(|reason| Failure::input(format!("--jobs {}: {reason}", args.jobs.display())))?;
     let mut notes = Vec::from_iter(recorded_wait(&trace));
+    notes.extend(remarks(&trace));
     notes.extend(
         fleet
             .guessed_prices()
@@ -112,8 +119,50 @@ impl SimulateArgs {
             lines.extend(skipped(&trace).iter().map(text::skipped));
             return Err(lines.join("\n"));
         }
-        Ok(trace)
+        Ok(self.with_gpu_types(trace))
     }
+
+    fn with_gpu_types(&self, mut trace: Trace) -> Trace {
+        let renamed = |name: &str| {
+            let renaming = self.gpu_type.iter().find(|(from, _)| from.eq_ignore_ascii_case(name));
+            renaming.map_or(name, |(_, to)| to).to_owned()
+        };
+        let changed = |request: &Request| {
+            let models: Vec<String> = request.models.split('|').map(renamed).collect();
+            let models = if self.any_gpu_type { String::new() } else { models.join("|") };
+            Arc::new(Request { models, ..request.clone() })
+        };
+        let mut requests = HashMap::new();
+        for job in &mut trace.jobs {
+            job.request =
+                Arc::clone(requests.entry(Arc::clone(&job.request)).or_insert_with(|| changed(&job.request)));
+        }
+        trace
+    }
+}
+
+fn renaming(text: &str) -> Result<(String, String), &'static str> {
+    match text.split_once('=') {
+        Some((from, to)) if !from.is_empty() && !to.is_empty() => Ok((from.to_owned(), to.to_owned())),
+        _ => Err("write the history's type and the fleet's, such as volta=V100"),
+    }
+}
+
+/// Says where the figures are not what the history's owner may expect.
+fn remarks(trace: &Trace) -> Vec<String> {
+    let mut remarks = Vec::new();
+    if trace.jobs.iter().all(|job| job.request.total.gpu_milli == 0) {
+        let advice =
+            "Slurm records GPUs only if AccountingStorageTRES has gres/gpu; before 20.11, export ReqGRES too";
+        remarks.push(format!("No job of the history has a GPU. {advice}."));
+    }
+    if trace.cut_off > 0 {
+        remarks.push(format!(
+            "Jobs that were still running ({}) end at the history's last time.",
+            trace.cut_off
+        ));
+    }
+    remarks
 }
 
 fn skipped(trace: &Trace) -> Vec<Skipped> {

@@ -70,7 +70,9 @@ impl Gpus {
     pub fn products(&self, fleet: &[String]) -> BTreeSet<String> {
         let Some(model) = &self.model else { return BTreeSet::new() };
         let is_meant = |product: &&str| {
-            let has_words = words(model).all(|word| words(product).any(|own| own.eq_ignore_ascii_case(word)));
+            let runs = runs_of_words(product);
+            let has_words =
+                words(model).all(|word| runs.contains(&plain(word))) || runs.contains(&plain(model));
             // A slice of a GPU has the words of the whole one.
             product.eq_ignore_ascii_case(model) || (has_words && !GpuModel::new(*product).must_be_named())
         };
@@ -94,6 +96,18 @@ pub fn memory_bytes(product: &str) -> Option<u64> {
     sizes.next_back().or_else(|| listed().map(|(_, gib)| *gib))?.checked_mul(1 << 30)
 }
 
+/// Returns each run of neighbouring words as one, because people write `RTX-2080-Ti` as `rtx2080ti`.
+fn runs_of_words(name: &str) -> BTreeSet<String> {
+    let all: Vec<&str> = words(name).collect();
+    let runs = (1..=all.len()).flat_map(|length| all.windows(length));
+    runs.map(|run| plain(&run.concat())).collect()
+}
+
+/// Drops case, separators and the difference between `80GB` and `80g`.
+fn plain(name: &str) -> String {
+    words(name).collect::<String>().to_lowercase().replace("gb", "g")
+}
+
 fn words(name: &str) -> impl Iterator<Item = &str> {
     name.split(['-', ' ', '_']).filter(|word| !word.is_empty())
 }
@@ -111,6 +125,9 @@ mod tests {
             ("NVIDIA-L4-SHARED", 1, "NVIDIA-L4-SHARED"),
             ("4090:1", 1, "NVIDIA-RTX-4090"),
             ("A100-80GB:8", 8, "A100-80GB NVIDIA-A100-80GB-PCIe NVIDIA-A100-SXM4-80GB"),
+            ("rtx4090", 1, "NVIDIA-RTX-4090"),
+            ("a100_40g", 1, "NVIDIA-A100-PCIE-40GB NVIDIA-A100-SXM4-40GB a100_40g"),
+            ("l40", 1, "l40"),
             ("Z9", 1, "Z9"),
         ] {
             let gpus = Gpus::parse(text).unwrap();
