@@ -35,8 +35,8 @@ use self::measure::Measuring;
 use self::node_faults::NodeFaults;
 use crate::answers::Answers;
 use crate::backend::kubernetes::LeaderElection;
-use crate::backend::{Backend, ObservedPod, Opened, Opening, PodState, open_backend};
-use crate::cluster_watch::watch_cluster;
+use crate::backend::{Backend, ObservedPod, Opening, PodState, open_backend};
+use crate::cluster_watch::watch_capacity;
 use crate::config::{AgentConfig, BadFlag, OnShutdown, UnusableFolder};
 use crate::data::{DataFolder, Datasets};
 use crate::events::{Events, Heard, Inbox, News};
@@ -62,6 +62,10 @@ use crate::traffic::Tunnels;
 const NO_HUB: &str = "--hub: no address of the hub is known: give HOST:PORT of its agent ports";
 const STARTING: &str = "it has not reached the hub and its cluster yet; see its log";
 const TICK: Duration = Duration::from_millis(100);
+/// Each tick visits all attempts. A Slurm site may hold thousands, and its login node has other users.
+const GUEST_TICK: Duration = Duration::from_millis(500);
+/// Nothing restarts an agent on a login node, so it outwaits a full home quota.
+const GUEST_PATIENCE: Duration = Duration::from_secs(7 * 86_400);
 const TURN_OVER: &str = "the Lease muster-agent was not renewed in time";
 /// Grace period for pods when the agent shuts down.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
@@ -110,7 +114,8 @@ async fn work(config: AgentConfig, metrics: Metrics, shutdown: CancellationToken
     let member = MemberName::new(config.name.as_str());
     let spec = config.entry.as_ref().map_or_else(|| default_spec(&config.name), |entry| entry.spec.clone());
     let AgentConfig { name, shim, access, extras, uid_range, .. } = &config;
-    let opening = Opening { member: name, state: folder.path(), shim, access, extras, uid_range: *uid_range };
+    let (state, folder_id) = (folder.path(), folder.id());
+    let opening = Opening { member: name, state, folder_id, shim, access, extras, uid_range: *uid_range };
     let opened = open_backend(&spec, &opening).await?;
     let (events, inbox) = Events::new();
     let store = files::connect(&*opened.backend(), &events);
@@ -132,6 +137,9 @@ async fn work(config: AgentConfig, metrics: Metrics, shutdown: CancellationToken
     };
     let (mut journal, records) = Journal::open(folder.path()).with_context(unusable)?;
     journal.syncs = spec.backend != muster_model::Backend::Simulated;
+    if spec.backend == muster_model::Backend::Slurm {
+        journal.patience = GUEST_PATIENCE;
+    }
     journal.effects = faults.effects.clone();
     let (give_up, given_up) = watch::channel(GiveUp::default());
     let (look, renew) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
@@ -148,9 +156,7 @@ async fn work(config: AgentConfig, metrics: Metrics, shutdown: CancellationToken
     tasks.spawn(watch_pods(backend, look, events.clone()));
     tasks.spawn(dataset_task.run());
     tasks.spawn(gpus.run(events.clone()));
-    if let Opened::Cluster(cluster) = &opened {
-        tasks.spawn(watch_cluster(cluster.clone(), capacity, events.clone()));
-    }
+    tasks.spawn(watch_capacity(opened, capacity, events.clone()));
     if let Some(service) = &config.spot_notices {
         tasks.spawn(report_notices(service, events.clone())?);
     }
@@ -292,7 +298,8 @@ impl Agent {
     }
 
     async fn run(mut self, mut inbox: Inbox, shutdown: CancellationToken) -> anyhow::Result<()> {
-        let mut tick = tokio::time::interval(TICK);
+        let is_guest = self.capacity.capabilities.has(muster_model::Capability::OwnQueue);
+        let mut tick = tokio::time::interval(if is_guest { GUEST_TICK } else { TICK });
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut ending: Option<tokio::time::Instant> = None;
         loop {
@@ -388,6 +395,7 @@ impl Agent {
         if may_change_needs {
             self.keep_needed_files();
         }
+        self.pods.announce(&actions);
         for action in actions {
             self.act(action)?;
         }

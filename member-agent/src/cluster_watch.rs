@@ -6,6 +6,7 @@ use muster_model::{Capability, CapacityChange};
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::backend::Opened;
 use crate::backend::kubernetes::KubernetesBackend;
 use crate::events::{Events, News};
 
@@ -13,8 +14,23 @@ use crate::events::{Events, News};
 const AT_MOST_EVERY: Duration = Duration::from_millis(100);
 const LOOK_FOR_AUTOSCALER: Duration = Duration::from_secs(60);
 
-/// Follows a cluster. Runs until it is dropped.
-pub(crate) async fn watch_cluster(cluster: KubernetesBackend, mut known: CapacityChange, events: Events) {
+/// Follows the capacity of a cluster or a Slurm site. Runs until it is dropped.
+pub(crate) async fn watch_capacity(opened: Opened, known: CapacityChange, events: Events) {
+    match opened {
+        Opened::Here(_) => {}
+        Opened::Cluster(cluster) => watch_cluster(cluster, known, events).await,
+        Opened::Slurm(site) => {
+            let mut reports = site.reports();
+            reports.mark_changed();
+            while reports.changed().await.is_ok() {
+                let capacity = reports.borrow_and_update().complete(known.clone());
+                events.tell(News::Capacity(capacity));
+            }
+        }
+    }
+}
+
+async fn watch_cluster(cluster: KubernetesBackend, mut known: CapacityChange, events: Events) {
     let (mut inventory, mut fencing) = (cluster.inventory(), cluster.fencing().await);
     let (found, mut has_autoscaler) = watch::channel(false);
     let _search = AbortOnDropHandle::new(tokio::spawn(look_for_autoscaler(cluster, found)));

@@ -144,7 +144,7 @@ impl GpuWatch {
                 let (failed, bad_lines) = places(&std::fs::read_to_string(&self.file).unwrap_or_default());
                 Faults { failed, bad_lines, ..Faults::default() }
             }
-            GpuSource::Kubernetes => Faults::default(),
+            GpuSource::Kubernetes | GpuSource::Slurm => Faults::default(),
         }
     }
 }

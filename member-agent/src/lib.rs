@@ -58,6 +58,7 @@ mod store;
 mod strikes;
 mod tls;
 mod traffic;
+mod whole_attempt;
 mod xid;
 
 pub use crate::config::JoinInfo;

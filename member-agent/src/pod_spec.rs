@@ -35,7 +35,7 @@ pub(crate) fn spec(
     let size = start.attempt.spec.completion.gang();
     let gang = size.zip(start.index).map(|(size, rank)| {
         let hosts = pod_names::of_gang(&start.attempt, size);
-        Gang { rank, size, hosts, ports: Vec::new() }
+        Gang { rank, size, hosts, ports: Vec::new(), addresses: Vec::new() }
     });
     let namespace = &start.attempt.job.namespace;
     let data = start.attempt.data.iter().map(|data| {

@@ -233,6 +233,7 @@ fn not_started(error: &BackendError) -> Observation {
         | BackendError::NoExec(..)
         | BackendError::NoCluster
         | BackendError::NoImages(_)
+        | BackendError::NoSlurm(_)
         | BackendError::System(..)
         | BackendError::Folder(..)
         | BackendError::Unavailable { .. }

@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use muster_member_machine::{EndReason, Observation, PodEnd, PodId, PodStart, PodStop};
-use muster_model::{ContainerExit, DurationMs, Epoch, Layer, MemberName, TimeMs, Uid};
+use muster_member_machine::{Action, EndReason, Observation, PodEnd, PodId, PodStart, PodStop};
+use muster_model::{Capability, ContainerExit, DurationMs, Epoch, Layer, MemberName, TimeMs, Uid};
 use muster_proto::federation::AttemptDocuments;
 use tokio::sync::{Notify, mpsc};
 use tokio_util::task::AbortOnDropHandle;
@@ -32,6 +32,7 @@ use crate::pace::rest_after;
 use crate::pod_defaults::PodDefaults;
 
 use crate::pod_worker::{Call, PodWorker, tell};
+use crate::whole_attempt::whole_attempts;
 
 use crate::traffic::Replicas;
 
@@ -111,6 +112,13 @@ impl Pods {
     /// The backend's name of a pod.
     pub(crate) fn id(&self, pod: PodId) -> Option<backend::PodId> {
         self.ids.get(&pod).cloned()
+    }
+
+    /// Tells a backend with a queue of its own which of the pods that these actions start belong together.
+    pub(crate) fn announce(&self, actions: &[Action]) {
+        if self.backend.capabilities().has(Capability::OwnQueue) {
+            whole_attempts(actions, backend_id).for_each(|attempt| self.backend.announce(attempt));
+        }
     }
 
     pub(crate) fn start(&mut self, start: &PodStart, restore: Option<Restoring>) {

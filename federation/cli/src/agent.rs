@@ -73,11 +73,15 @@ pub struct AgentArgs {
     /// Run pods in their images, as `images: true` in the entry does
     #[arg(long)]
     images: bool,
+    /// Run pods through the Slurm of this login node, as `backend: slurm` in the entry does
+    #[arg(long, conflicts_with = "images")]
+    slurm: bool,
     /// Kubeconfig for the cluster of a kubernetes member [default: KUBECONFIG, ~/.kube/config, or the cluster it runs
     /// in]
     #[arg(long, value_name = "FILE")]
     kubeconfig: Option<PathBuf>,
-    /// Namespaces that jobs may use, if the agent has no rights in the others; separate several with commas
+    /// Namespaces that jobs may use on a Slurm site, or on a cluster with no rights in the others; separate several with
+    /// commas
     #[arg(long, value_name = "NAMESPACE", value_delimiter = ',')]
     namespaces: Vec<String>,
     /// Agent ports of the hub, HOST:PORT; those learned at the join if not given
@@ -141,12 +145,18 @@ pub struct ShimArgs {
     /// Become the container that this descriptor describes
     #[arg(long, value_name = "FD")]
     pub contain: Option<i32>,
+    /// Play this role on a compute node of Slurm
+    #[arg(long, value_name = "ROLE")]
+    pub slurm: Option<String>,
 }
 
 /// Runs the shim of one pod, or an additional command in that pod.
 pub fn shim(args: &ShimArgs) -> ExitCode {
     if let Some(order) = args.contain {
         return muster_member_agent::shim::contain(order);
+    }
+    if let Some(role) = &args.slurm {
+        return muster_member_agent::backend::slurm::run_on_node(role, &args.dir);
     }
     let part = if args.enter { muster_member_agent::shim::enter } else { muster_member_agent::shim::run };
     part(&args.dir)
@@ -277,7 +287,7 @@ fn with_code(error: anyhow::Error) -> anyhow::Error {
     if error.is::<UnusableFolder>() {
         return Failure::state(format!("agent: {error:#}")).into();
     }
-    if matches!(error.downcast_ref(), Some(BackendError::NoImages(_))) {
+    if matches!(error.downcast_ref(), Some(BackendError::NoImages(_) | BackendError::NoSlurm(_))) {
         return Failure::input(format!("agent: {error:#}")).into();
     }
     if error.is::<BadFlag>() {
@@ -322,10 +332,11 @@ fn config(args: &AgentArgs) -> anyhow::Result<AgentConfig> {
         let advice = "a cluster has many machines; run `muster agent notices` on each of its spot Nodes";
         return Err(Failure::usage(format!("--spot-notices: {advice}")).into());
     }
-    // A cluster's Pods outlive its agent, which may be replaced at any time. Stopping a whole federation stops its jobs
+    // The pods of a cluster or a Slurm site outlive its agent, which may be replaced at any time. Stopping a whole federation stops its jobs
     // too.
+    let outlives_agent = is_cluster || entry.as_ref().is_some_and(MemberEntry::is_slurm_site);
     let on_shutdown =
-        if is_cluster && !args.with_parent { OnShutdown::LeavePods } else { OnShutdown::StopPods };
+        if outlives_agent && !args.with_parent { OnShutdown::LeavePods } else { OnShutdown::StopPods };
     let cloud =
         args.spot_notices.map(|cloud| notices::with_notice_period(cloud, args.notice_period)).transpose()?;
     Ok(AgentConfig {
@@ -354,7 +365,14 @@ fn config(args: &AgentArgs) -> anyhow::Result<AgentConfig> {
 }
 
 fn entry(args: &AgentArgs) -> Result<Option<MemberEntry>, Failure> {
-    let entry = args.members_entry.as_deref().map(read_entry).transpose()?;
+    let mut entry = args.members_entry.as_deref().map(read_entry).transpose()?;
+    if args.slurm {
+        let entry = entry.get_or_insert_with(|| MemberEntry::of_slurm_site(&args.name));
+        muster_model::Backend::Slurm.word().clone_into(&mut entry.backend);
+    }
+    if let Some(site) = entry.as_mut().filter(|entry| entry.is_slurm_site()) {
+        site.add_namespaces(&args.namespaces);
+    }
     if !args.images {
         return Ok(entry);
     }

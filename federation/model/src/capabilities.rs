@@ -35,6 +35,8 @@ pub enum Capability {
     Autoscaler,
     /// Its agent can delete what Muster made there.
     CleanUp,
+    /// Its attempts wait in a queue of its own, whose scheduler chooses their Nodes.
+    OwnQueue,
 }
 
 /// A set of capabilities. It keeps the bits of newer agents.
@@ -91,6 +93,12 @@ impl Backend {
                 Capability::Exec,
                 Capability::Files,
             ]),
+            Backend::Slurm => Capabilities::of(&[
+                Capability::Programs,
+                Capability::Exec,
+                Capability::Files,
+                Capability::OwnQueue,
+            ]),
         }
     }
 }
@@ -108,7 +116,7 @@ impl Cluster {
             GpuSource::Kubernetes => {
                 usual.with(Capability::AllPodFields, true).with(Capability::SeveralNodes, true)
             }
-            GpuSource::Nvml | GpuSource::Simulated => usual,
+            GpuSource::Nvml | GpuSource::Simulated | GpuSource::Slurm => usual,
         }
     }
 

@@ -69,6 +69,8 @@ pub enum Backend {
     Simulated,
     /// A Kubernetes cluster.
     Kubernetes,
+    /// Pods run in allocations of a Slurm site.
+    Slurm,
 }
 
 /// Where a member's GPUs were seen.
@@ -81,6 +83,8 @@ pub enum GpuSource {
     Simulated,
     /// A cluster's Nodes.
     Kubernetes,
+    /// The generic resources of a Slurm site.
+    Slurm,
 }
 
 /// A member's committed status. It holds only data that decisions need, so no heartbeats.
@@ -263,6 +267,11 @@ pub struct ClockDrift {
 }
 
 impl Cluster {
+    /// Returns the queue in which the member's jobs wait, if it has one.
+    pub fn site_queue(&self) -> Option<&crate::SiteQueue> {
+        self.status.hardware.queue.as_ref()
+    }
+
     /// Whether it gets no new jobs: cordoned by its spec, or drained.
     pub fn is_cordoned(&self) -> bool {
         self.spec.unschedulable || self.is_draining()

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::TimeMs;
 
-/// What an agent reports about its hardware, and the images on its disk.
+/// An agent's report of its hardware, the images on its disk, and the queue before its Nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Hardware {
     /// The driver of a member that is one machine. Clusters have theirs in the labels of their Nodes.
@@ -14,6 +14,8 @@ pub struct Hardware {
     pub signals: Vec<NodeSignal>,
     /// The images in its cache, in order.
     pub images: crate::Added<Vec<crate::ImageKey>>,
+    /// The queue of a Slurm site.
+    pub queue: crate::Added<Option<crate::SiteQueue>>,
 }
 
 /// An NVIDIA driver.

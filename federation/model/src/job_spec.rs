@@ -74,6 +74,11 @@ impl Default for JobSpec {
 }
 
 impl JobSpec {
+    /// Whether the job loses little when its allocation ends, even if its `Placement` has no checkpoints.
+    pub fn outlasts_allocations(&self) -> bool {
+        self.checkpoint_dir().is_some() || self.rules.serving.is_some()
+    }
+
     /// Returns the names of the Datasets that the job reads: those of its `options`, its models and its inputs.
     pub fn datasets(&self, options: Option<&crate::PlacementSpec>) -> Vec<Arc<str>> {
         let mut names = options.map(|options| options.datasets.clone()).unwrap_or_default();

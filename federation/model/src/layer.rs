@@ -1,6 +1,6 @@
 //! Classifies why a pod waits or failed as a one-word layer, from its member's report.
 
-use crate::StopCause;
+use crate::{SiteQueue, StopCause};
 
 /// Message prefix of a pod whose program failed after a GPU failure.
 pub const GPU_FAILED: &str = "GpuFailed: ";
@@ -118,9 +118,9 @@ impl Layer {
             | "RegistryUnavailable"
             | "SignatureValidationFailed" => Layer::Image,
             "DisruptionBudget" => Layer::Eviction,
-            "Unschedulable" => Layer::Scheduling,
+            "Unschedulable" | SiteQueue::WAITS => Layer::Scheduling,
             "QuotaExceeded" | "SchedulingGated" => Layer::Quota,
-            "PolicyDenied" | "FenceForbidden" => Layer::Policy,
+            "PolicyDenied" | "FenceForbidden" | SiteQueue::REFUSED => Layer::Policy,
             "WebhookChanged" | "WebhookDenied" | "WebhookFailed" => Layer::Webhook,
             "Forbidden" | "Unauthorized" => Layer::Rights,
             "FenceUnavailable"
@@ -183,9 +183,10 @@ fn disruption(message: &str) -> Layer {
         "EvictionByEvictionAPI"
         | "TerminationByKubelet"
         | "DeletionByTaintManager"
-        | StopCause::DRAIN_BY_HUB => Layer::Eviction,
+        | StopCause::DRAIN_BY_HUB
+        | StopCause::TIME_LIMIT => Layer::Eviction,
         "PreemptionByScheduler" | StopCause::PREEMPTION_BY_QUEUE => Layer::Preemption,
-        "PodDeleted" => Layer::Deletion,
+        "PodDeleted" | StopCause::CANCELLED_IN_SLURM => Layer::Deletion,
         _ => Layer::Node,
     }
 }

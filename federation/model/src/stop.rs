@@ -22,7 +22,7 @@ pub enum StopReason {
 /// Why pods stop running, although their program has neither completed nor failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StopCause {
-    /// A queue of the hub or of the cluster needs the room for another job.
+    /// A queue of the hub or of the cluster needs the room for another job, or a Slurm allocation is over.
     Preempted,
     /// The job's queue is stopped, has deactivated the job, or has no quota for it.
     Held,
@@ -81,7 +81,10 @@ impl StopCause {
     pub const DRAIN_BY_HUB: &str = "DrainByHub";
     /// First word in the message of a pod whose spot machine was taken back.
     pub const SPOT_INTERRUPTION: &str = "SpotInterruption";
-
+    /// First word in the message of a pod whose Slurm allocation has reached its time limit.
+    pub const TIME_LIMIT: &str = "TimeLimit";
+    /// First word in the message of a pod whose Slurm job somebody has cancelled.
+    pub const CANCELLED_IN_SLURM: &str = "CancelledInSlurm";
     /// First word in the message of a pod that an injected fault killed.
     pub const INJECTED_FAULT: &str = "InjectedFault";
 
@@ -117,6 +120,7 @@ impl StopCause {
     pub fn of_disruption(message: &str) -> StopCause {
         match message.split(':').next().unwrap_or_default() {
             StopCause::PREEMPTION_BY_QUEUE => StopCause::Preempted,
+            StopCause::TIME_LIMIT if !mutant!(time_limits_use_retries) => StopCause::Preempted,
             StopCause::DRAIN_BY_HUB => StopCause::Drained,
             StopCause::SPOT_INTERRUPTION => StopCause::Noticed,
             "EvictionByEvictionAPI" | "PreemptionByScheduler" | "DeletionByTaintManager" => {

@@ -29,7 +29,7 @@ macro_rules! words {
 
 words! {
     ImageSupport { Cached: "cached", Runs: "runs", Ignored: "ignored" }
-    Backend { Process: "process", Simulated: "simulated", Kubernetes: "kubernetes" }
+    Backend { Process: "process", Simulated: "simulated", Kubernetes: "kubernetes", Slurm: "slurm" }
     Capability {
         Programs: "programs", Images: "images", AllPodFields: "allPodFields", Limits: "limits", Isolation: "isolation",
         SeveralNodes: "severalNodes", NodeControl: "nodeControl", GpuVendors: "gpuVendors", Exec: "exec", Files: "files",
@@ -38,6 +38,7 @@ words! {
         NodeOrders: "nodeOrders",
         Autoscaler: "autoscaler",
         CleanUp: "cleanUp",
+        OwnQueue: "ownQueue",
     }
     CostKind {
         Compute: "compute",
@@ -77,7 +78,7 @@ words! {
         BadNode: "bad-node",
         Hang: "hang",
     }
-    GpuSource { Nvml: "nvml", Simulated: "simulated", Kubernetes: "kubernetes" }
+    GpuSource { Nvml: "nvml", Simulated: "simulated", Kubernetes: "kubernetes", Slurm: "slurm" }
     IdleAction { Report: "Report", Suspend: "Suspend", Delete: "Delete" }
     NodeRuling { Quarantine: "quarantine", Check: "check", Release: "release", Forget: "forget" }
     NotifierFormat { Json: "JSON", Slack: "Slack" }

@@ -369,6 +369,9 @@ pub fn because(total: &Quote, considered: usize, cheaper: &[&MemberName], demand
     if total.is_estimated() {
         text.push_str(", an estimate, since its GPUs have no price");
     }
+    if total.queue_wait.0 > 0 {
+        text.push_str(&format!(", after about {} in Slurm's queue", total.queue_wait.short()));
+    }
     if let Some((first, rest)) = cheaper.split_first() {
         let verb = if rest.is_empty() { "is cheaper and has" } else { "and others are cheaper and have" };
         text.push_str(&format!("; {first} {verb} no room now"));

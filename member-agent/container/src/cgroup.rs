@@ -40,6 +40,17 @@ impl Cgroup {
         found.map_err(|error| anyhow::anyhow!("no cgroup is delegated ({error:#}); {ADVICE}"))
     }
 
+    /// Returns the cgroup of this process, for reading.
+    pub fn own() -> Option<Cgroup> {
+        let own = fs::read_to_string("/proc/self/cgroup").ok()?;
+        let folder =
+            |controller: &str| Some(Path::new(MOUNT).join(controller).join(own_path(&own, controller)?));
+        if Path::new(MOUNT).join("cgroup.controllers").exists() {
+            return folder("").map(Cgroup::V2);
+        }
+        Some(Cgroup::V1 { memory: folder("memory")?, cpu: folder("cpu")? })
+    }
+
     #[must_use]
     pub fn child(&self, name: &str) -> Cgroup {
         match self {

@@ -14,6 +14,7 @@ mod image;
 mod logins;
 mod pull;
 mod registry;
+mod resolve;
 mod store;
 mod unpack;
 
@@ -21,4 +22,5 @@ pub use cache::Lease;
 pub use image::{Config, Image};
 pub use logins::Logins;
 pub use registry::Registries;
+pub use resolve::Resolved;
 pub use store::{Pull, Request, Store};

@@ -25,8 +25,8 @@ pub struct Store {
 /// An image, and the logins of the pod that wants it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Request {
-    reference: Reference,
-    logins: Logins,
+    pub(crate) reference: Reference,
+    pub(crate) logins: Logins,
 }
 
 /// A pull, which equal requests share. It is given up when the last of them drops it.

@@ -291,17 +291,21 @@ impl Attempt {
     }
 
     /// Returns the first pod's start time, or the time of the decision to start it until the backend reports one.
-    fn since(&self) -> Option<TimeMs> {
+    /// In a member's own queue, that decision starts nothing.
+    fn since(&self, is_queued: bool) -> Option<TimeMs> {
         let started = |pod: &Pod| match &pod.state {
             PodState::Running { since } => Some(*since),
             PodState::Ended(end) => end.started,
+            PodState::Starting | PodState::Unknown { .. } if is_queued && !mutant!(queued_time_is_booked) => {
+                None
+            }
             PodState::Starting | PodState::Unknown { .. } => Some(pod.created.time()),
         };
         self.pods.values().find_map(started)
     }
 
     /// Builds the attempt's report for the hub.
-    pub(crate) fn make_report(&self) -> AttemptReport {
+    pub(crate) fn make_report(&self, is_queued: bool) -> AttemptReport {
         let blocked = || self.blocked.clone().filter(|_| self.is_active());
         let waiting = self.live_pods().find_map(|pod| pod.waiting.clone()).or_else(blocked).map(Box::new);
         // An attempt that is only waiting, or has just stopped waiting, is not reported as running.
@@ -312,7 +316,7 @@ impl Attempt {
                 exit_code: ended.exit_code,
                 at: ended.at,
             },
-            Phase::Active | Phase::Ending(_) => match self.since() {
+            Phase::Active | Phase::Ending(_) => match self.since(is_queued) {
                 Some(since) if !waits || self.is_known_to_run() => ReportedState::Running { since },
                 _ => ReportedState::Accepted,
             },

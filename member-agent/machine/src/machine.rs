@@ -1,5 +1,6 @@
 //! The machine's state and its input handling.
 
+mod allocations;
 mod desired;
 mod hangs;
 mod leftovers;

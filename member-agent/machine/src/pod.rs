@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use muster_model::{ContainerExit, DesiredAttempt, Epoch, Layer, TimeMs, Uid, Waiting, kinds};
+use muster_model::{ContainerExit, DesiredAttempt, Epoch, Layer, SiteQueue, TimeMs, Uid, Waiting, kinds};
 
 use crate::clock::Clock;
 
@@ -260,6 +260,13 @@ impl Pod {
     /// Records why the pod cannot run and returns whether that changed. One fault may alternate between reasons, such
     /// as `ErrImagePull` and `ImagePullBackOff`; the first is kept.
     pub(crate) fn wait(&mut self, waiting: Option<Waiting>) -> bool {
+        if let (Some(known), Some(new)) = (&mut self.waiting, &waiting)
+            && known.reason == new.reason
+            && [SiteQueue::WAITS, SiteQueue::REFUSED].contains(&&*new.reason)
+        {
+            // Slurm's reason and estimate change while the same wait goes on.
+            return std::mem::replace(&mut known.message, new.message.clone()) != new.message;
+        }
         let layer = |waiting: &Waiting| Layer::of_wait(&waiting.reason);
         // A server that loads first refuses connections, and only later says what is wrong.
         let probe =

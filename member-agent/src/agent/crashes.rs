@@ -55,7 +55,8 @@ impl Agent {
         let uses_gpus =
             self.machine.pod(pod).is_some_and(|view| view.pod.is_live() && has_gpus(view.attempt));
         let is_crash = end.reason == EndReason::Error && !end.message.starts_with(GPU_FAILED);
-        if !is_crash || !uses_gpus || source == GpuSource::Simulated || self.is_explained(pod) {
+        let has_signals = matches!(source, GpuSource::Nvml | GpuSource::Kubernetes);
+        if !is_crash || !uses_gpus || !has_signals || self.is_explained(pod) {
             return false;
         }
         let Some(watched) = self.watched(pod) else { return false };

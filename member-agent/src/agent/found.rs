@@ -34,13 +34,16 @@ pub(super) async fn found(
     let boot = opened.boot(folder.path()).await?;
     let nodes = opened.inventory().map(|inventory| inventory.nodes()).transpose()?;
     let entry = config.entry.as_ref();
-    let gpus = if nodes.is_some() || entry.is_some_and(|entry| !entry.nodes.is_empty()) {
+    let gpus = if !matches!(opened, Opened::Here(_)) || entry.is_some_and(|entry| !entry.nodes.is_empty()) {
         MachineGpus::default()
     } else {
         tokio::task::block_in_place(|| MachineGpus::open(folder.path(), boot, config.nvml.clone()))?
     };
     let incarnation = Incarnation { folder: folder.id(), boot };
-    let known = capacity(member, incarnation, entry, nodes, &gpus, opened.fence_refusal().await);
+    let mut known = capacity(member, incarnation, entry, nodes, &gpus, opened.fence_refusal().await);
+    if let Opened::Slurm(site) = opened {
+        known = site.reports().borrow().complete(known);
+    }
     let data_refusal = opened.data_refusal().unwrap_or_default().into();
     let file_support = file_support(opened, data, config);
     // A simulated member reports nothing, so that the backend in its Cluster counts.

@@ -165,6 +165,8 @@ impl Agent {
         let live_pod = |view: PodView<'_>| {
             // A cluster's scheduler may have chosen another Node than the claimed one.
             let bound_to = self.details.get(&view.id).and_then(|detail| detail.node.clone());
+            // Faults know a Slurm site's Nodes only by their positions.
+            let bound_to = bound_to.filter(|_| self.capacity.gpu_source != muster_model::GpuSource::Slurm);
             LivePod {
                 id: view.id,
                 job: view.attempt.uid,

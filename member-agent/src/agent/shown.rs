@@ -31,7 +31,13 @@ impl Agent {
     pub(super) fn node_of(&self, view: &PodView<'_>, detail: &PodDetail) -> String {
         match &detail.node {
             Some(node) => node.clone(),
-            None if self.machine.capacity().gpu_source == GpuSource::Kubernetes => String::new(),
+            None if matches!(
+                self.machine.capacity().gpu_source,
+                GpuSource::Kubernetes | GpuSource::Slurm
+            ) =>
+            {
+                String::new()
+            }
             None => node_name(&self.member, view.pod.node),
         }
     }

@@ -64,6 +64,9 @@ pub enum BackendError {
     /// The entry turns images on, but the machine cannot run them, for this reason.
     #[error("images: {0}")]
     NoImages(String),
+    /// The entry names the backend `slurm`, which cannot work on this machine for this reason.
+    #[error("slurm: {0}")]
+    NoSlurm(String),
     /// The launcher failed; nothing ran. The pod is observed as unknown until it is started again or stopped.
     #[error("the shim could not be started: {0}")]
     Launch(String),

@@ -3,6 +3,7 @@
 //! ```text
 //!  machine --PodSpec--> Backend --> process     one shim per pod, real processes
 //!     ^                    |        kubernetes  one Pod per pod on a cluster
+//!     |                    |        slurm       one allocation per attempt, with shims inside
 //!     |                    |        simulated   plays pods by a script on a clock
 //!     +----ObservedPod-----+
 //! ```
@@ -29,6 +30,7 @@ mod pod;
 pub(crate) mod port_variable;
 pub mod process;
 pub mod simulated;
+pub mod slurm;
 mod team_cache;
 mod variables;
 
@@ -46,7 +48,8 @@ pub use open::huge_pages;
 pub(crate) use open::{Opened, Opening, open_backend};
 pub(crate) use pod::is_ready;
 pub use pod::{
-    Gang, GpuAccess, HeadlessService, ObservedPod, PodData, PodFiles, PodId, PodSpec, PodState, Started, Stop,
+    Gang, GpuAccess, HeadlessService, ObservedPod, PodData, PodFiles, PodId, PodSpec, PodState, Started,
+    Stop, WholeAttempt,
 };
 pub use team_cache::TeamCache;
 use tokio::sync::watch;
@@ -71,6 +74,9 @@ pub trait Backend: Send + Sync {
 
     /// Whether a fence deadline is kept even when agent and shim are killed. This can change while the agent runs.
     fn can_fence(&self) -> bool;
+
+    /// Announces pods whose starts follow, and which get one allocation. A pod that was not announced gets its own.
+    fn announce(&self, _attempt: WholeAttempt) {}
 
     /// Starts a pod and returns once its command was executed or found impossible to execute, or, where a scheduler comes
     /// first, once the pod was handed to it. The id names it: a second start of one id starts nothing. [`BackendError::TooLate`] when its fence deadline came first,

@@ -11,6 +11,7 @@ use super::Backend;
 use super::kubernetes::{Access, Inventory, KubernetesBackend, PodExtras};
 use super::process::{ProcessBackend, ProcessConfig, ShimCommand, UidRange};
 use super::simulated::SimulatedBackend;
+use super::slurm::SlurmBackend;
 use crate::shim::clock::SystemClock;
 use crate::shim::durable::{self, Durability};
 use crate::shim::identity::boot_id;
@@ -27,6 +28,8 @@ pub(crate) struct Opening<'a> {
     pub(crate) member: &'a str,
     /// The state folder.
     pub(crate) state: &'a Path,
+    /// The id of the state folder.
+    pub(crate) folder_id: u128,
     /// How to run a shim.
     pub(crate) shim: &'a ShimCommand,
     /// How its cluster is reached.
@@ -43,6 +46,8 @@ pub(crate) enum Opened {
     Here(Arc<dyn Backend>),
     /// On a cluster.
     Cluster(KubernetesBackend),
+    /// On the compute nodes of a Slurm site.
+    Slurm(Arc<SlurmBackend>),
 }
 
 /// The backend of this member on a state folder.
@@ -51,17 +56,22 @@ pub(crate) async fn open_backend(spec: &ClusterSpec, opening: &Opening<'_>) -> a
     let state = opening.state;
     // Pods that run as child processes inherit this setting.
     huge_pages(kind != BackendKind::Kubernetes);
+    let processes = ProcessConfig {
+        state: state.to_owned(),
+        shim: opening.shim.clone(),
+        log_cap_bytes: ProcessConfig::LOG_CAP_BYTES,
+        isolation: IsolationRequest::Auto,
+        uid_range: opening.uid_range,
+        team_cache_bytes: opening.extras.team_cache.bytes,
+        images: opening.extras.images.clone(),
+        has_limits: opening.extras.has_limits,
+    };
     Ok(match kind {
-        BackendKind::Process => Opened::Here(Arc::new(ProcessBackend::open(ProcessConfig {
-            state: state.to_owned(),
-            shim: opening.shim.clone(),
-            log_cap_bytes: ProcessConfig::LOG_CAP_BYTES,
-            isolation: IsolationRequest::Auto,
-            uid_range: opening.uid_range,
-            team_cache_bytes: opening.extras.team_cache.bytes,
-            images: opening.extras.images.clone(),
-            has_limits: opening.extras.has_limits,
-        })?)),
+        BackendKind::Process => Opened::Here(Arc::new(ProcessBackend::open(processes)?)),
+        BackendKind::Slurm => {
+            let settings = opening.extras.slurm.clone();
+            Opened::Slurm(Arc::new(SlurmBackend::open(processes, settings, opening.folder_id).await?))
+        }
         BackendKind::Simulated => {
             Opened::Here(Arc::new(SimulatedBackend::open(state, Arc::new(SystemClock))?))
         }
@@ -89,13 +99,14 @@ impl Opened {
         match self {
             Opened::Here(backend) => backend.clone(),
             Opened::Cluster(backend) => Arc::new(backend.clone()),
+            Opened::Slurm(backend) => backend.clone(),
         }
     }
 
     /// Returns the Node inventory, if the backend is a cluster.
     pub(crate) fn inventory(&self) -> Option<Inventory> {
         match self {
-            Opened::Here(_) => None,
+            Opened::Here(_) | Opened::Slurm(_) => None,
             Opened::Cluster(backend) => Some(backend.inventory()),
         }
     }
@@ -103,9 +114,8 @@ impl Opened {
     /// Returns why fence deadlines are not enforced, or `None` if they are. For a cluster, waits for the first trial.
     pub(crate) async fn fence_refusal(&self) -> Option<String> {
         match self {
-            Opened::Here(backend) => {
-                (!backend.can_fence()).then(|| "PID namespaces are not permitted on its machine".to_owned())
-            }
+            Opened::Here(_) | Opened::Slurm(_) => (!self.backend().can_fence())
+                .then(|| "PID namespaces are not permitted on its machine".to_owned()),
             Opened::Cluster(backend) => backend.fencing().await.borrow().refusal(),
         }
     }
@@ -113,7 +123,7 @@ impl Opened {
     /// Returns why pods cannot read datasets, or `None` if they can.
     pub(crate) fn data_refusal(&self) -> Option<&'static str> {
         match self {
-            Opened::Here(_) => None,
+            Opened::Here(_) | Opened::Slurm(_) => None,
             Opened::Cluster(backend) => backend.data_refusal(),
         }
     }
@@ -124,13 +134,14 @@ impl Opened {
             Opened::Here(backend) => (!backend.capabilities().has(Capability::Files))
                 .then_some("its pods are simulated, and have no files"),
             Opened::Cluster(backend) => backend.files_refusal(),
+            Opened::Slurm(_) => None,
         }
     }
 
     /// Returns the limit for a job's datasets, if the backend copies them into each pod.
     pub(crate) fn pod_copy_mib(&self) -> Option<u64> {
         match self {
-            Opened::Here(_) => None,
+            Opened::Here(_) | Opened::Slurm(_) => None,
             Opened::Cluster(backend) => backend.pod_copy_mib(),
         }
     }
@@ -147,8 +158,14 @@ impl Opened {
     /// Returns the machine's boot id, or the UID of a cluster, whose pods survive reboots. For a cluster, waits for the
     /// first list, since its pods are unknown until then.
     pub(crate) async fn boot(&self, state: &Path) -> anyhow::Result<u128> {
-        let Opened::Cluster(backend) = self else {
-            return Ok(boot_id().context("boot id")?.parse::<Uid>().context("boot id")?.0);
+        let backend = match self {
+            Opened::Here(_) => return Ok(boot_id().context("boot id")?.parse::<Uid>().context("boot id")?.0),
+            Opened::Slurm(site) => {
+                site.surveyed().await;
+                // Allocations outlive the login node.
+                return Ok(0);
+            }
+            Opened::Cluster(backend) => backend,
         };
         let uid = loop {
             match backend.cluster_uid().await {

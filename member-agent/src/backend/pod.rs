@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use muster_model::Outputs;
+use muster_model::{DurationMs, GpuModel, Outputs, Resources};
 use serde_json::Value;
 
 use super::documents::Documents;
@@ -104,6 +104,11 @@ impl PodSpec {
         self.files.as_ref()?.checkpoint.as_ref()
     }
 
+    /// Returns the address at which a command of this pod reaches the pod with this rank.
+    pub(crate) fn address_of(&self, rank: usize) -> &str {
+        self.gang.as_ref().and_then(|gang| gang.addresses.get(rank)).map_or("127.0.0.1", String::as_str)
+    }
+
     /// Returns the variables of the first container.
     pub(crate) fn program_variables(&mut self) -> Option<Variables<'_>> {
         Variables::of_all(&mut self.template, &self.documents).into_iter().next()
@@ -151,6 +156,21 @@ pub struct Gang {
     pub hosts: Vec<String>,
     /// Ports by rank for pods on one machine, limited like `hosts`. Reserved by the backend.
     pub ports: Vec<u16>,
+    /// Addresses by rank, if the pods do not share one machine. Set by the backend.
+    pub addresses: Vec<String>,
+}
+
+/// The pods that an attempt starts at once, for a backend that runs them in one allocation.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct WholeAttempt {
+    pub pods: Vec<PodId>,
+    /// The most of each resource that one of the pods requests.
+    pub request: Resources,
+    pub gpu_model: Option<GpuModel>,
+    /// The time between two checkpoints, if the job continues after an interruption.
+    pub checkpoint_interval: Option<DurationMs>,
+    /// The time until the job's own deadline.
+    pub deadline: Option<DurationMs>,
 }
 
 /// A start that was carried out.

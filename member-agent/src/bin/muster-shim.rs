@@ -16,6 +16,9 @@ fn main() -> ExitCode {
             muster_member_agent::shim::contain(order.parse().expect("a descriptor"))
         }
         [flag, dir] if flag == "--dir" => muster_member_agent::shim::run(&PathBuf::from(dir)),
+        [slurm, role, flag, dir] if slurm == "--slurm" && flag == "--dir" => {
+            muster_member_agent::backend::slurm::run_on_node(role, &PathBuf::from(dir))
+        }
         [fence, pod, agent, grace_ms, folder] if fence == "--fence" => {
             hold_fence([pod, agent, grace_ms, folder])
         }

@@ -61,7 +61,8 @@ pub(super) struct Saver {
 
 impl Saver {
     pub fn new(slot: Slot, roster: watch::Sender<Roster>) -> Saver {
-        let has_lag = slot.shared.backend.capabilities().has(Capability::NodeControl);
+        let capabilities = slot.shared.backend.capabilities();
+        let has_lag = capabilities.has(Capability::NodeControl) || capabilities.has(Capability::OwnQueue);
         let settle =
             Duration::from_millis(slot.settings.settle.0) + if has_lag { STATUS_LAG } else { Duration::ZERO };
         Saver {

@@ -2,17 +2,18 @@
 
 use std::sync::Arc;
 
-use muster_model::GpuSource;
+use muster_model::{GpuSource, UseSource};
 use parking_lot::Mutex;
 
 use super::cpu::CpuSource;
 use super::exporters::{Route, Scraper};
 use super::nvml::NvmlSource;
-use super::sample::{Holder, Readings};
+use super::sample::{Holder, Reading, Readings};
 use crate::backend::Capability;
 use crate::backend::Opened;
 use crate::backend::kubernetes::KubernetesBackend;
 use crate::backend::simulated::Activity;
+use crate::backend::slurm::{GpuSample, SlurmBackend};
 use crate::config::AgentConfig;
 use crate::gpus::MachineGpus;
 
@@ -24,6 +25,8 @@ pub(crate) enum Source {
     Cpu(CpuSource),
     Nvml(NvmlSource),
     Exporters(KubernetesBackend, Scraper),
+    /// Each pod is measured inside its allocation.
+    Allocations(Arc<SlurmBackend>),
 }
 
 impl Source {
@@ -39,6 +42,7 @@ impl Source {
                 let route = if is_inside { Route::direct() } else { Route::ApiServer(cluster.client()) };
                 Source::Exporters(cluster.clone(), Scraper::new(route, config.gpu_sample_interval))
             }
+            Opened::Slurm(site) => Source::Allocations(site.clone()),
             Opened::Here(backend) if !backend.capabilities().has(Capability::Programs) => Source::Script,
             Opened::Here(_) if kind == GpuSource::Nvml => Source::Nvml(NvmlSource::new(gpus, &config.state)),
             Opened::Here(_) => Source::Cpu(CpuSource::new(&config.state)),
@@ -52,8 +56,31 @@ impl Source {
             Source::Cpu(cpu) => tokio::task::block_in_place(|| cpu.read(holders)),
             Source::Nvml(nvml) => tokio::task::block_in_place(|| nvml.read(holders)),
             Source::Exporters(cluster, scraper) => scraper.read(cluster.exporters(), holders).await,
+            Source::Allocations(site) => tokio::task::block_in_place(|| of_allocations(site, holders)),
         }
     }
+}
+
+fn of_allocations(site: &SlurmBackend, holders: &[Holder]) -> Readings {
+    let mut readings = Readings::default();
+    for holder in holders {
+        let Some(samples) = site.gpu_samples(&holder.id) else { continue };
+        if samples.is_empty() {
+            readings.problem =
+                Some(format!("NVML finds no GPUs on {}; check `nvidia-smi` there", holder.node));
+            continue;
+        }
+        let reading = |sample: GpuSample| Reading {
+            gpu: sample.number.to_string().into(),
+            percent: sample.percent,
+            memory_bytes: sample.memory_bytes,
+            memory_total_bytes: sample.memory_total_bytes,
+            ..Reading::default()
+        };
+        readings.source = Some(UseSource::Nvml);
+        readings.pods.insert(holder.id.clone(), samples.into_iter().map(reading).collect());
+    }
+    readings
 }
 
 fn scripted(holder: &Holder) -> Option<u8> {

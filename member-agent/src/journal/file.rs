@@ -3,6 +3,7 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use muster_chaos_inject::Effects;
 use muster_member_machine::Record;
@@ -14,6 +15,7 @@ const HEADER_BYTES: usize = 12;
 const MAX_RECORD_BYTES: usize = 16 << 20;
 /// The journal is compacted when it exceeds this size and four times its size after the last compaction.
 const MIN_COMPACT_BYTES: u64 = 1 << 20;
+const ROOM_PAUSE: Duration = Duration::from_secs(2);
 
 /// Why the journal is not usable.
 #[derive(Debug, thiserror::Error)]
@@ -48,6 +50,8 @@ pub struct Journal {
     compacted_bytes: u64,
     /// Whether appended records are synced. Simulated pods leave nothing running that a lost record could hide.
     pub syncs: bool,
+    /// How long a write waits for room on a full disk before it fails.
+    pub patience: Duration,
     /// The injected faults that hold up appends.
     pub effects: Effects,
 }
@@ -72,7 +76,15 @@ impl Journal {
         sync_folder(folder)?;
         let bytes = sound as u64;
         Ok((
-            Journal { path, file, bytes, compacted_bytes: bytes, syncs: true, effects: Effects::default() },
+            Journal {
+                path,
+                file,
+                bytes,
+                compacted_bytes: bytes,
+                syncs: true,
+                patience: Duration::ZERO,
+                effects: Effects::default(),
+            },
             records,
         ))
     }
@@ -81,12 +93,33 @@ impl Journal {
     pub fn append(&mut self, records: &[Record]) -> Result<(), JournalError> {
         let content = frames(records);
         self.effects.wait_for_disk();
-        self.file.write_all(&content).map_err(io_error("append to", &self.path))?;
-        if self.syncs {
-            self.file.sync_data().map_err(io_error("sync", &self.path))?;
-        }
+        let append = |is_repeated: bool| {
+            if is_repeated {
+                self.file.set_len(self.bytes)?;
+            }
+            (&self.file).write_all(&content)?;
+            if self.syncs { self.file.sync_data() } else { Ok(()) }
+        };
+        self.wait_for_room(append).map_err(io_error("append to", &self.path))?;
         self.bytes += content.len() as u64;
         Ok(())
+    }
+
+    /// Repeats a write while the disk is full and the patience lasts.
+    fn wait_for_room<T>(&self, write: impl Fn(bool) -> io::Result<T>) -> io::Result<T> {
+        let is_full = |error: &io::Error| {
+            matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+        };
+        let began = Instant::now();
+        let mut written = write(false);
+        if written.as_ref().is_err_and(is_full) && !self.patience.is_zero() {
+            tracing::warn!(path = %self.path.display(), "the disk has no room, and the agent waits; free some");
+        }
+        while written.as_ref().is_err_and(is_full) && began.elapsed() < self.patience {
+            std::thread::sleep(ROOM_PAUSE);
+            written = write(true);
+        }
+        written
     }
 
     /// Returns whether the journal has grown enough to be compacted.
@@ -98,14 +131,14 @@ impl Journal {
     pub fn compact(&mut self, records: &[Record]) -> Result<(), JournalError> {
         let temporary = self.path.with_extension("tmp");
         let content = frames(records);
-        let write = || -> io::Result<File> {
+        let write = |_is_repeated: bool| -> io::Result<File> {
             let mut file = OpenOptions::new().write(true).create(true).truncate(true).open(&temporary)?;
             file.write_all(&content)?;
             file.sync_all()?;
             fs::rename(&temporary, &self.path)?;
             OpenOptions::new().append(true).open(&self.path)
         };
-        self.file = write().map_err(io_error("rewrite", &self.path))?;
+        self.file = self.wait_for_room(write).map_err(io_error("rewrite", &self.path))?;
         sync_folder(self.path.parent().unwrap_or(Path::new(".")))?;
         self.bytes = content.len() as u64;
         self.compacted_bytes = self.bytes;

@@ -22,6 +22,14 @@ for process in /proc/[0-9]*; do
 done
 exit $code"#;
 
+/// Signals the other processes with the pod's mark. On a compute node, the user's other jobs may share all its namespaces.
+const SIGNAL_MARKED: &str = r#"code=1
+for process in /proc/[0-9]*; do
+    grep -qzx "MUSTER_POD=$MUSTER_POD" "$process/environ" && ! grep -qz ^MUSTER_EXEC= "$process/environ" &&
+        kill "-$0" "${process#/proc/}" && code=0
+done 2>/dev/null
+exit $code"#;
+
 /// A frozen pod. It continues when this is dropped.
 pub(crate) struct Frozen {
     _thaw: oneshot::Sender<()>,
@@ -47,12 +55,13 @@ impl Frozen {
 }
 
 async fn signal(backend: &dyn Backend, state: &Path, pod: &WatchedPod, signal: Signal) -> bool {
-    if !backend.capabilities().has(Capability::SeveralNodes) {
+    let is_in_allocation = backend.capabilities().has(Capability::OwnQueue);
+    if !backend.capabilities().has(Capability::SeveralNodes) && !is_in_allocation {
         let pids = tokio::task::block_in_place(|| pids_of(state, &pod.id));
         return pids.into_iter().filter(|pid| kill(Pid::from_raw(*pid), signal).is_ok()).count() > 0;
     }
-    let command =
-        ["sh", "-c", SIGNAL_CONTAINER, signal.as_str().trim_start_matches("SIG")].map(str::to_owned).into();
+    let script = if is_in_allocation { SIGNAL_MARKED } else { SIGNAL_CONTAINER };
+    let command = ["sh", "-c", script, signal.as_str().trim_start_matches("SIG")].map(str::to_owned).into();
     let streams = ExecStreams { stdout: true, ..ExecStreams::default() };
     let options = ExecOptions { container: pod.containers.first().cloned(), command, streams };
     let Ok(mut session) = backend.exec(pod.id.clone(), options).await else { return false };

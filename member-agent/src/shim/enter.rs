@@ -173,7 +173,7 @@ impl RunningContainer {
         let cgroup = container.cgroup.as_ref().map(Cgroup::door).transpose()?.map(Arc::new);
         Ok(Some(RunningContainer {
             process,
-            env: environment_of(pid)?,
+            env: program_environment(pid)?,
             host: pidfd(host)?,
             namespaces,
             cgroup,
@@ -201,6 +201,19 @@ fn wait_for_program(pid: i32, process: &OwnedFd, shim: i32) -> io::Result<bool> 
         }
     }
     Ok(false)
+}
+
+/// Reads the environment of a container's program. Apptainer keeps only its settings in its own, and starts the program first.
+fn program_environment(pid: i32) -> io::Result<Vec<(OsString, OsString)>> {
+    let own = environment_of(pid)?;
+    if !own.iter().any(|(name, _)| name == "ENGINE_CONFIG_CHUNKS") {
+        return Ok(own);
+    }
+    let children = all_processes().into_iter().filter(|(_, stat)| stat.parent == pid);
+    match children.min_by_key(|(child, stat)| (stat.start_ticks, *child)) {
+        Some((child, _)) => environment_of(child),
+        None => Ok(own),
+    }
 }
 
 /// Reads a process's initial environment. If the process has overwritten it, the result is used as is.

@@ -5,11 +5,13 @@
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{Read, Write};
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::path::Path;
 use std::process::ExitCode;
 
 use nix::fcntl::OFlag;
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::sys::signal::Signal;
 use nix::unistd::{ForkResult, dup2_stderr, dup2_stdin, dup2_stdout, fork, pipe2, setsid};
 
 use super::clock::{Clock, SystemClock};
@@ -19,6 +21,7 @@ use super::durable::{self, Durability};
 use super::error::ShimError;
 use super::identity::{ProcessIdentity, boot_id};
 use super::isolation::{self, Isolation};
+use super::processes::signal_all;
 use super::record::{ExitReason, ExitRecord, ShimRecord};
 use super::spec::{EXIT_FILE, LOCK_FILE, SHIM_FILE, ShimSpec};
 use super::supervisor::{Supervisor, TooLate};
@@ -67,6 +70,7 @@ fn launch(dir: &Path) -> Result<u8, ShimError> {
         true => Confidential::read(std::io::stdin().lock())?,
         false => Confidential::default(),
     };
+    let keeper = spec.keeper.as_ref().map(open_keeper).transpose()?;
     let isolation = isolation::enter(spec.isolation, spec.sandbox.is_some())?;
     let (ready, ready_writer) = pipe2(OFlag::O_CLOEXEC).map_err(ShimError::system("pipe2"))?;
     // SAFETY: this process has one thread, so the child may use everything that the parent could.
@@ -77,7 +81,7 @@ fn launch(dir: &Path) -> Result<u8, ShimError> {
         }
         ForkResult::Child => {
             drop(ready);
-            let parts = Parts { spec, confidential, isolation, lock };
+            let parts = Parts { spec, confidential, isolation, lock, keeper };
             std::process::exit(become_shim(parts, File::from(ready_writer)))
         }
     }
@@ -111,6 +115,22 @@ struct Parts {
     confidential: Confidential,
     isolation: Isolation,
     lock: File,
+    keeper: Option<OwnedFd>,
+}
+
+fn open_keeper(keeper: &ProcessIdentity) -> Result<OwnedFd, ShimError> {
+    let handle = keeper.open().map_err(ShimError::system("pidfd_open"))?;
+    handle.ok_or_else(|| ShimError::Spec { field: "keeper", reason: "that process has ended".to_owned() })
+}
+
+/// Kills the pod when its keeper is gone. The thread inherits the blocked signals of the supervisor.
+fn end_with(keeper: OwnedFd, isolation: Isolation) -> Result<(), ShimError> {
+    let watch = move || {
+        while poll(&mut [PollFd::new(keeper.as_fd(), PollFlags::POLLIN)], PollTimeout::NONE).is_err() {}
+        signal_all(isolation, Signal::SIGKILL);
+        std::process::exit(EXIT_INTERNAL.into());
+    };
+    std::thread::Builder::new().spawn(watch).map(drop).map_err(ShimError::system("watch the keeper"))
 }
 
 fn become_shim(parts: Parts, mut ready: File) -> i32 {
@@ -134,7 +154,7 @@ fn become_shim(parts: Parts, mut ready: File) -> i32 {
 
 /// Starts the pod. Returns `None` if nothing runs and the end is already recorded.
 fn start(parts: Parts) -> Result<Option<Supervisor>, ShimError> {
-    let Parts { spec, confidential, isolation, lock } = parts;
+    let Parts { spec, confidential, isolation, lock, keeper } = parts;
     detach()?;
     let shim = ProcessIdentity::of_self().map_err(ShimError::system("identify the shim"))?;
     isolation::settle(isolation)?;
@@ -149,6 +169,9 @@ fn start(parts: Parts) -> Result<Option<Supervisor>, ShimError> {
         user::prepare(uid, &spec.datasets).map_err(ShimError::system("prepare the pod for its user"))?;
     }
     let mut supervisor = Supervisor::new(spec, confidential, isolation, deadline, lock)?;
+    if let Some(keeper) = keeper {
+        end_with(keeper, isolation)?;
+    }
     let record = ShimRecord { shim, isolation, started_at_ms: now.real_ms };
     durable::write_json(Path::new("."), SHIM_FILE, &record, Durability::UntilReboot)
         .map_err(ShimError::file("write", SHIM_FILE))?;

@@ -22,6 +22,12 @@ pub enum Request {
         #[serde(default)]
         message: String,
     },
+    /// Begins a stop with another signal than SIGTERM, for the first process of each main container. However the pod ends
+    /// from now on, it counts as stopped. A [`Request::Stop`] must follow.
+    Warn {
+        /// The Linux signal number.
+        number: i32,
+    },
     /// One signal to the groups of all running containers, for example to write a checkpoint.
     Signal {
         /// The Linux signal number.

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::deadline::FenceGrant;
 use super::durable;
 use super::error::ShimError;
+use super::identity::ProcessIdentity;
 use super::isolation::IsolationRequest;
 
 /// The spec, written durably by the agent.
@@ -73,7 +74,7 @@ pub struct ShimSpec {
     /// Version of this record.
     pub version: u32,
     pub pod: PodIdentity,
-    /// The boot that the fence's clock readings belong to.
+    /// The boot that the fence's clock readings belong to. Empty while the spec waits for another machine.
     pub boot_id: String,
     /// At least one main container. Init containers and sidecars first, in their order.
     pub containers: Vec<ContainerSpec>,
@@ -106,6 +107,9 @@ pub struct ShimSpec {
     /// Set if its containers run in their images.
     #[serde(default)]
     pub sandbox: Option<Sandbox>,
+    /// The process with which the pod must end. Slurm frees an allocation once that process is gone.
+    #[serde(default)]
+    pub keeper: Option<ProcessIdentity>,
 }
 
 /// The settings that the containers of a pod with images share.

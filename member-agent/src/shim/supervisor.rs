@@ -1,12 +1,13 @@
 //! The loop of a shim: wait for input, deadline first, then everything else, until nothing of the pod is left.
 
+mod requests;
+
 use std::fs::File;
 use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use nix::sys::signal::{Signal, killpg};
-use nix::unistd::Pid;
+use nix::sys::signal::Signal;
 
 use super::clock::{Clock, ClockReading, SystemClock};
 use super::confidential::Confidential;
@@ -20,7 +21,7 @@ use super::lifecycle::Lifecycle;
 use super::log_pump::LogPump;
 use super::log_writer::{DroppedBytes, LogWriter};
 use super::processes::{Reaped, Remains, reap_one, signal_all};
-use super::protocol::{Refusal, Reply, Request, ShimPhase, ShimStatus, StopReason};
+use super::protocol::StopReason;
 use super::record::{ContainerEnd, ContainerStatus, ExitReason, ExitRecord};
 use super::spec::{CONTAINERS_FILE, EXIT_FILE, SOCKET_FILE, SPEC_FILE, ShimSpec};
 use super::streams::Input;
@@ -70,6 +71,8 @@ struct Stop {
     reason: Option<StopReason>,
     message: String,
     kill_at_boot_ms: u64,
+    /// Whether SIGTERM went out.
+    terminated: bool,
     killed: bool,
 }
 
@@ -246,11 +249,14 @@ impl Supervisor {
                 if reason == StopReason::Fenced && !self.life.is_over() {
                     stop.reason = Some(reason);
                 }
+                if !std::mem::replace(&mut stop.terminated, true) {
+                    signal_all(self.isolation, Signal::SIGTERM);
+                }
             }
             None if self.life.is_over() => {}
             None => {
                 let (reason, message) = (Some(reason), message.to_owned());
-                self.stop = Some(Stop { reason, message, kill_at_boot_ms, killed: false });
+                self.stop = Some(Stop { reason, message, kill_at_boot_ms, terminated: true, killed: false });
                 signal_all(self.isolation, Signal::SIGTERM);
             }
         }
@@ -262,7 +268,13 @@ impl Supervisor {
             return;
         }
         let kill_at_boot_ms = now.boot_ms.saturating_add(self.spec.grace_ms);
-        self.stop = Some(Stop { reason: None, message: String::new(), kill_at_boot_ms, killed: false });
+        self.stop = Some(Stop {
+            reason: None,
+            message: String::new(),
+            kill_at_boot_ms,
+            terminated: true,
+            killed: false,
+        });
         signal_all(self.isolation, Signal::SIGTERM);
     }
 
@@ -290,89 +302,6 @@ impl Supervisor {
         if !self.life.is_over() && self.stop.is_none() {
             self.remains.add(index, pid);
         }
-    }
-
-    fn answer_requests(&mut self) {
-        let mut requests = Vec::new();
-        self.control.receive(&mut requests);
-        for (connection, request) in requests {
-            let reply = match request {
-                Ok(Request::Attach { container, input }) => {
-                    self.attach(connection, &container, input);
-                    continue;
-                }
-                Ok(request) => self.answer(&request),
-                Err(message) => Reply::Refused { reason: Refusal::Malformed, message },
-            };
-            self.control.send(connection, &reply, None);
-        }
-        for container in self.control.take_left() {
-            self.inputs[container].take_if(|input| input.ends_with_client());
-        }
-    }
-
-    /// Sends the client a copy of the shim's end of a container's stdin: see [`super::streams`].
-    fn attach(&mut self, connection: usize, container: &str, wants_input: bool) {
-        let index = self.spec.containers.iter().position(|known| known.name == container);
-        let Some(index) = index.filter(|index| self.life.since_ms(*index).is_some()) else {
-            let why = format!("container {container} does not run");
-            return self.control.send(connection, &refused(Refusal::Ended, &why), None);
-        };
-        if !self.control.has_room() {
-            let why = "as many are attached as this pod takes; try again when one of them is gone";
-            return self.control.send(connection, &refused(Refusal::TooMany, why), None);
-        }
-        let input = self.inputs[index].as_ref();
-        let takes_bytes = wants_input && input.is_some_and(Input::takes_bytes);
-        let end = input.filter(|input| takes_bytes || input.is_terminal()).map(Input::end);
-        self.control.send(connection, &Reply::Attached { takes_bytes }, end);
-        if takes_bytes {
-            self.control.attach(connection, index);
-        }
-    }
-
-    fn answer(&mut self, request: &Request) -> Reply {
-        let now = SystemClock.now();
-        match request {
-            Request::Status => Reply::Status(self.status(now)),
-            Request::Renew(_) | Request::Stop { .. } | Request::Signal { .. } if self.life.is_over() => {
-                refused(Refusal::Ended, "the pod is over")
-            }
-            Request::Renew(grant) => match &mut self.deadline {
-                None => refused(Refusal::NotFenced, "the pod was started without a fence deadline"),
-                Some(deadline) => match deadline.renew(*grant, now) {
-                    Ok(()) => Reply::Done,
-                    Err(error) => refused(Refusal::Fenced, &error.to_string()),
-                },
-            },
-            Request::Stop { grace_ms, reason, message } => {
-                self.begin_stop(*reason, message, now.boot_ms.saturating_add(*grace_ms));
-                Reply::Done
-            }
-            Request::Signal { number } => self.signal_containers(*number),
-            Request::EndRun { container, since_ms, by_force } => {
-                self.end_run(container, *since_ms, *by_force)
-            }
-            Request::Attach { .. } => refused(Refusal::Malformed, "it is answered with a descriptor"),
-        }
-    }
-
-    fn signal_containers(&self, number: i32) -> Reply {
-        let Ok(signal) = Signal::try_from(number) else {
-            return refused(Refusal::Malformed, "not the number of a standard signal");
-        };
-        let sent = self.life.pids().filter(|pid| killpg(Pid::from_raw(*pid), signal).is_ok()).count();
-        if sent > 0 { Reply::Done } else { refused(Refusal::Ended, "no container runs") }
-    }
-
-    /// A pod that is stopping keeps its grace period, although its probes fail.
-    fn end_run(&self, container: &str, since_ms: u64, by_force: bool) -> Reply {
-        let index = self.spec.containers.iter().position(|known| known.name == container);
-        let pid =
-            index.and_then(|index| self.life.pid_of_run(index, since_ms)).filter(|_| self.stop.is_none());
-        let signal = if by_force { Signal::SIGKILL } else { Signal::SIGTERM };
-        let is_sent = pid.is_some_and(|pid| killpg(Pid::from_raw(pid), signal).is_ok());
-        if is_sent { Reply::Done } else { refused(Refusal::Ended, "this run is over") }
     }
 
     /// Kills leftover processes: all of them when the pod ends, otherwise those of ended containers.
@@ -403,24 +332,6 @@ impl Supervisor {
             if written.is_ok() {
                 self.reported = statuses;
             }
-        }
-    }
-
-    fn status(&self, now: ClockReading) -> ShimStatus {
-        let phase = if self.is_done() {
-            ShimPhase::Ended
-        } else if self.is_killing() {
-            ShimPhase::Ending
-        } else if self.stop.is_some() {
-            ShimPhase::Stopping
-        } else {
-            ShimPhase::Running
-        };
-        ShimStatus {
-            phase,
-            isolation: self.isolation,
-            fence_left_ms: self.deadline.map(|deadline| deadline.left_ms(now)),
-            dropped_log_bytes: self.dropped.load(Ordering::Relaxed),
         }
     }
 
@@ -468,8 +379,4 @@ impl Supervisor {
 /// Returns the boot clock reading `ms` milliseconds from now.
 fn in_ms(ms: u16) -> ClockReading {
     ClockReading { boot_ms: SystemClock.now().boot_ms.saturating_add(ms.into()), real_ms: u64::MAX }
-}
-
-fn refused(reason: Refusal, message: &str) -> Reply {
-    Reply::Refused { reason, message: message.to_owned() }
 }

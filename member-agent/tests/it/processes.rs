@@ -18,7 +18,7 @@ use crate::worlds::{
 /// Starts one pod of a gang of three, and returns it with the peer addresses that it received.
 async fn gang_pod(world: &ProcessWorld, name: &str) -> (PodSpec, String) {
     let mut spec = shell(name, "echo $MUSTER_PEERS.; exec sleep 3600");
-    spec.gang = Some(Gang { rank: 2, size: 3, hosts: Vec::new(), ports: Vec::new() });
+    spec.gang = Some(Gang { rank: 2, size: 3, hosts: Vec::new(), ports: Vec::new(), addresses: Vec::new() });
     let backend = world.backend();
     backend.start(spec.clone()).await.unwrap();
     await_log(world, &backend, &spec.id, ".\n").await;

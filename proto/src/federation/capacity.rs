@@ -23,6 +23,7 @@ impl From<&CapacityChange> for pb::Capacity {
             GpuSource::Nvml => pb::GpuSource::Nvml,
             GpuSource::Simulated => pb::GpuSource::Simulated,
             GpuSource::Kubernetes => pb::GpuSource::Kubernetes,
+            GpuSource::Slurm => pb::GpuSource::Slurm,
         };
         Self {
             member: capacity.member.to_string(),
@@ -61,6 +62,7 @@ impl TryFrom<pb::Capacity> for CapacityChange {
             pb::GpuSource::Nvml => GpuSource::Nvml,
             pb::GpuSource::Simulated => GpuSource::Simulated,
             pb::GpuSource::Kubernetes => GpuSource::Kubernetes,
+            pb::GpuSource::Slurm => GpuSource::Slurm,
             pb::GpuSource::Unspecified => return Err(FieldError::new("gpu_source", UNKNOWN_VALUE)),
         };
         let shapes: Vec<NodeShape> = convert_all(capacity.shapes, "shapes")?;

@@ -107,6 +107,7 @@ impl From<Backend> for pb::Backend {
             Backend::Process => Self::Process,
             Backend::Simulated => Self::Simulated,
             Backend::Kubernetes => Self::Kubernetes,
+            Backend::Slurm => Self::Slurm,
         }
     }
 }
@@ -116,6 +117,7 @@ fn backend(backend: pb::Backend) -> Result<Backend, FieldError> {
         pb::Backend::Process => Ok(Backend::Process),
         pb::Backend::Simulated => Ok(Backend::Simulated),
         pb::Backend::Kubernetes => Ok(Backend::Kubernetes),
+        pb::Backend::Slurm => Ok(Backend::Slurm),
         pb::Backend::Unspecified => Err(FieldError::new("backend", UNKNOWN_VALUE)),
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use muster_model::{Added, AttemptFaults, Hardware, ImageKey, NodeSignal};
+use muster_model::{Added, AttemptFaults, Hardware, ImageKey, NodeSignal, SiteQueue};
 
 use crate::log::{LogForm, pb};
 
@@ -37,6 +37,14 @@ pub(super) fn read_hardware(form: Option<pb::Hardware>) -> Added<Arc<Hardware>> 
     }
     if let Some(driver) = &mut form.driver {
         clean(&mut driver.version, NAME_MAX);
+    }
+    if let Some(queue) = &mut form.queue {
+        queue.partitions.truncate(SiteQueue::PARTITIONS_MAX);
+        for partition in &mut queue.partitions {
+            clean(&mut partition.namespace, NAME_MAX);
+            clean(&mut partition.name, NAME_MAX);
+            partition.gpu_model.iter_mut().for_each(|model| clean(model, NAME_MAX));
+        }
     }
     Added(Arc::new(Hardware::read(form).unwrap_or_default()))
 }

@@ -14,8 +14,8 @@ use super::pb::{self, readiness};
 
 durable_enums! {
     PriceClass { OnPrem, OnDemand, Spot }
-    Backend { Process, Simulated, Kubernetes }
-    GpuSource { Nvml, Simulated, Kubernetes }
+    Backend { Process, Simulated, Kubernetes, Slurm }
+    GpuSource { Nvml, Simulated, Kubernetes, Slurm }
 }
 
 durable_newtypes!(

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use muster_model::{
     AttemptFaults, CudaVersion, Driver, Evidence, FaultCounts, Hang, Hardware, ImageKey, JobFaults,
     JudgeNode, NodeFault, NodeHealth, NodeName, NodeRecord, NodeRuling, NodeSignal, PodFault, PodFaultKind,
-    RankState,
+    RankState, SitePartition, SiteQueue,
 };
 
 use super::durable::{Durable, value};
@@ -33,7 +33,16 @@ durable_structs! {
     }
     NodeFault => NodeFault { at: at_ms, kind: kind, message: message, job: job }
     JudgeNode => JudgeNode { member: member, node: node, ruling: ruling, reason: reason, principal: principal }
-    Hardware => Hardware { driver: driver, signals: signals, images: images added }
+    Hardware => Hardware { driver: driver, signals: signals, images: images added, queue: queue added }
+    SiteQueue => SiteQueue { partitions: partitions, max_wait: max_wait_ms }
+    SitePartition => SitePartition {
+        namespace: namespace,
+        name: name,
+        gpu_model: gpu_model,
+        time_limit: time_limit_ms,
+        wait: wait_ms,
+        is_observed: is_observed,
+    }
     Driver => Driver { cuda: cuda, version: version }
     NodeSignal => NodeSignal { node: node, message: message, since: since_ms, may_be_old: may_be_old }
     AttemptFaults => AttemptFaults { count: count, recent: recent, ranks: ranks }

@@ -2,6 +2,7 @@
 
 mod images;
 mod site;
+mod slurm;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -41,7 +42,7 @@ pub struct MemberEntry {
     /// `onPrem`, `onDemand` or `spot`; given together with the location.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub price_class: Option<String>,
-    /// `process`, `simulated` or `kubernetes`.
+    /// `process`, `simulated`, `kubernetes` or `slurm`.
     #[serde(default = "process")]
     pub backend: String,
     /// Kubeconfig context, for `kubernetes`; none: the current one, or the cluster that the agent runs in.
@@ -81,6 +82,8 @@ pub struct MemberEntry {
     /// Whether a `process` member enforces limits on CPU and memory.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub limits: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slurm: Option<slurm::SlurmEntry>,
     #[serde(default)]
     pub labels: BTreeMap<String, String>,
     #[serde(default)]
@@ -204,6 +207,9 @@ impl MemberEntry {
         if let Some(UidRange { first, last }) = self.uid_range {
             labels.insert(UidRange::LABEL.to_owned(), format!("{first}-{last}"));
         }
+        if self.is_slurm_site() {
+            labels.insert(muster_model::SiteQueue::LABEL.to_owned(), "true".to_owned());
+        }
         let labels = labels.iter().map(|(key, value)| (key.as_str().into(), value.as_str().into())).collect();
         let transfer_bytes_per_second = self.transfer_limit()?;
         Ok(ClusterSpec {
@@ -238,6 +244,7 @@ impl MemberEntry {
             pin_cpus: false,
             images: None,
             limits: false,
+            slurm: None,
             labels: BTreeMap::new(),
             taints: Vec::new(),
             nodes: Vec::new(),

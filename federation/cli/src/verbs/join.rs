@@ -49,6 +49,9 @@ pub struct JoinArgs {
     /// Run jobs in their images on the joining machines
     #[arg(long, conflicts_with = "kubernetes")]
     images: bool,
+    /// Print the line for the login node of a Slurm site, which then serves this namespace
+    #[arg(long, conflicts_with_all = ["installer", "images"])]
+    slurm: bool,
     /// With --kubernetes or --ssh: the member's entry of a members file, as YAML or JSON [default: on premises, at a site of its name]
     #[arg(long, value_name = "FILE", requires = "installer")]
     members_entry: Option<PathBuf>,
@@ -96,7 +99,8 @@ pub async fn run(args: JoinArgs) -> anyhow::Result<Exit> {
         (None, None) => None,
     };
     let body = JoinTokenRequest { name: args.name.clone(), ttl_seconds: Some(args.ttl.as_secs()) };
-    let made = args.hub.api()?.call(&routes::CREATE_JOIN_TOKEN).body(&body).ask().await?;
+    let api = args.hub.api()?;
+    let made = api.call(&routes::CREATE_JOIN_TOKEN).body(&body).ask().await?;
     let way = Way::of(&made);
     screen::print(&match (args.kubernetes.clone(), entry) {
         (Some(image), Some(entry)) => {
@@ -106,9 +110,10 @@ pub async fn run(args: JoinArgs) -> anyhow::Result<Exit> {
                 Agents { name, image: &image, replicas: *replicas, namespaces, entry: &entry, cloud };
             if args.values { way.values(&agents)? } else { way.manifests(&agents)? }
         }
-        _ => way.line(&args.name, args.images),
+        _ if args.slurm => way.line(&args.name, &format!(" --slurm --namespaces {} --detach", api.namespace)),
+        _ => way.line(&args.name, if args.images { " --images" } else { "" }),
     })?;
-    if args.kubernetes.is_none() && !args.images && std::io::stderr().is_terminal() {
+    if args.kubernetes.is_none() && !args.images && !args.slurm && std::io::stderr().is_terminal() {
         screen::warn(
             "add --images to run jobs in their images; `muster doctor` on the machine shows whether that works",
         );
@@ -235,10 +240,9 @@ impl Way<'_> {
         Way { url: &made.url, token: &made.token, pin: pin(made) }
     }
 
-    fn line(&self, name: &str, has_images: bool) -> String {
+    fn line(&self, name: &str, flags: &str) -> String {
         let Way { url, token, pin } = self;
-        let images = if has_images { " --images" } else { "" };
-        format!("muster agent --join {url} --name {name} --token {token} --ca-pin {pin}{images}\n")
+        format!("muster agent --join {url} --name {name} --token {token} --ca-pin {pin}{flags}\n")
     }
 
     /// Renders the manifests and the Secret with the token. Anyone who reads a still valid token can join under this
@@ -285,7 +289,7 @@ mod tests {
             let made = sample(json!({"token": "t", "caPin": pin, "url": "https://10.0.0.1:7451"}));
             let want =
                 "muster agent --join https://10.0.0.1:7451 --name site-a --token t --ca-pin sha256:ab12\n";
-            assert_eq!(Way::of(&made).line("site-a", false), want);
+            assert_eq!(Way::of(&made).line("site-a", ""), want);
         }
         let refused = serde_json::from_value::<JoinToken>(json!({"token": "t", "url": "u"})).unwrap_err();
         assert!(refused.to_string().contains("caPin"));

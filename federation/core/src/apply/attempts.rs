@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use muster_model::{
     Answer, Attempt, AttemptOutcome, AttemptReport, AttemptState, ChildProgress, EventSeverity,
-    FailureAction, Finish, FinishReason, Incarnation, IndexSet, Job, JobPhase, JobRules, MemberName, Object,
-    PodCounts, ReportedState, StopCause, TimeMs, UseTotals, level,
+    FailureAction, Finish, FinishReason, Incarnation, IndexSet, Job, JobPhase, JobRules, Key, MemberName,
+    Object, PodCounts, ReportedState, StopCause, TimeMs, UseTotals, level,
 };
 
 use super::Step;
@@ -96,6 +96,19 @@ impl Step<'_> {
         }
         if is_new {
             self.note_start(&object);
+        }
+        if starts_late {
+            self.cancel_withdrawal(&object);
+        }
+    }
+
+    /// Keeps a job whose member's own queue has started it while the hub withdrew it.
+    fn cancel_withdrawal(&mut self, object: &Object) {
+        let Some(member) = object.attempt().map(|attempt| &attempt.assignment.member) else { return };
+        let cluster = self.state.get(&Key::cluster(member.as_str())).and_then(|it| it.cluster());
+        let has_open_queue = cluster.is_some_and(|it| it.site_queue().is_some() && !it.is_draining());
+        if has_open_queue && !muster_model::mutant!(started_jobs_are_withdrawn) {
+            self.stay(&object.key, member, &format!("{member} has started it meanwhile"));
         }
     }
 

@@ -364,7 +364,8 @@ impl Step<'_> {
             && !muster_model::mutant!(undrained_jobs_leave);
         if !on && is_open && stays {
             let there: Vec<Key> = self.state.jobs_on(member).cloned().collect();
-            there.iter().for_each(|job| self.stay(job, member));
+            let message = format!("{member} is not drained any more");
+            there.iter().for_each(|job| self.stay(job, member, &message));
         }
         Some(object)
     }

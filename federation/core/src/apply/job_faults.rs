@@ -43,6 +43,9 @@ impl Step<'_> {
 
     /// Adds one failure to the record of its Node.
     fn suspect(&mut self, job: &Object, member: &MemberName, fault: PodFault, faults: &mut JobFaults) {
+        if self.chooses_own_nodes(member) {
+            return;
+        }
         let Some(mut record) = fault.node.and_then(|node| self.record_at(member, node)) else { return };
         let evidence = match fault.kind {
             PodFaultKind::Lost if self.is_spot_member(member) => return,
@@ -65,6 +68,12 @@ impl Step<'_> {
             record.add(self.node_fault(kind, message, Some(&job.key)));
         }
         self.store_record(member, record);
+    }
+
+    /// The pods of such a member do not run on the Nodes that they have claimed.
+    fn chooses_own_nodes(&self, member: &MemberName) -> bool {
+        let cluster = self.state.get(&Key::cluster(member.as_str())).and_then(|object| object.cluster());
+        cluster.is_some_and(|cluster| cluster.site_queue().is_some())
     }
 
     /// A spot machine that vanishes was most likely taken back.

@@ -64,7 +64,7 @@ impl Step<'_> {
 
     /// Cancels the eviction of a job that still runs on the member. If the member has already begun stopping it, the
     /// job is placed again once the end is reported.
-    pub(super) fn stay(&mut self, key: &Key, member: &MemberName) {
+    pub(super) fn stay(&mut self, key: &Key, member: &MemberName, message: &str) {
         let Some(object) = self.state.load(key) else { return };
         let Some(job) =
             object.job().filter(|job| matches!(job.phase, JobPhase::Queued | JobPhase::Reserved(_)))
@@ -88,7 +88,7 @@ impl Step<'_> {
                 attempt.state = AttemptState::Running { since };
             }
         });
-        self.note(&object, "Stays", &format!("{member} is not drained any more"), EventSeverity::Normal);
+        self.note(&object, "Stays", message, EventSeverity::Normal);
     }
 
     fn assign(&mut self, key: &Key, uid: Uid, assignment: &Assignment) -> Result<(), &'static str> {

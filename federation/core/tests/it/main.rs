@@ -30,6 +30,7 @@ mod retention;
 mod rules;
 mod shares;
 mod silence;
+mod site_queues;
 mod transfers;
 mod trees;
 mod volumes;

@@ -13,6 +13,7 @@ mod sizes;
 mod smaller;
 mod spot;
 mod spread;
+mod withdraw;
 
 use std::cell::Cell;
 use std::collections::btree_map::Entry;

@@ -5,6 +5,7 @@ use muster_model::{
     PartitionPolicy, USD_PER_HOUR,
 };
 
+use super::withdraw::SiteWait;
 use super::{Cycle, Precedence};
 use crate::known::spread_jobs::queued_spec;
 use crate::offer::feasible::Offer;
@@ -32,10 +33,17 @@ impl Cycle<'_> {
         let job = object.job()?;
         let attempt = job.attempt.as_deref()?;
         let from = &attempt.assignment.member;
+        let site_wait = self.site_wait(&key.namespace, attempt);
+        if site_wait.is_some_and(SiteWait::is_free) {
+            return None;
+        }
         if object.is_share() {
-            return self.release_share(object, attempt);
+            return self.release_share(object, attempt, site_wait);
         }
         let mut priced = self.price_move(&key.namespace, &within_charge(view, job))?;
+        if let Some(wait) = site_wait {
+            wait.keep_better(&mut priced, attempt);
+        }
         let is_new =
             |member: &MemberName| member != from && !view.stuck().failed_recently(key, member, self.now);
         priced.places.retain(|place| is_new(&place.member) && is_covered(&attempt.assignment, &place.offer));
@@ -59,11 +67,19 @@ impl Cycle<'_> {
     }
 
     /// Evicts a share if another member has room for its pod, or runs pods of its job. Apply then pauses its member.
-    fn release_share(&mut self, share: &Object, attempt: &Attempt) -> Option<MemberName> {
+    fn release_share(
+        &mut self,
+        share: &Object,
+        attempt: &Attempt,
+        site_wait: Option<SiteWait>,
+    ) -> Option<MemberName> {
         let (key, from) = (share.job_key(), &attempt.assignment.member);
         let job = self.view.spread_job(&key)?.job()?;
         let spread = job.spread.as_deref()?;
         let mut priced = self.price_move(&key.namespace, &queued_spec(job, share.job_uid()))?;
+        if let Some(wait) = site_wait {
+            wait.keep_better(&mut priced, attempt);
+        }
         let works =
             |one: &MemberShares| one.paused_until.is_none() && (one.blocked == 0 || one.blocked < one.shares);
         priced.places.retain(|place| place.member != *from && spread.on(&place.member).is_none_or(works));

@@ -1,6 +1,6 @@
 //! Detects changes of a member that affect which jobs fit it.
 
-use muster_model::{Cluster, Readiness, Resources};
+use muster_model::{Cluster, ClusterStatus, Readiness, Resources};
 
 use super::member::{Member, takes_jobs};
 
@@ -70,9 +70,16 @@ pub(crate) fn changed_as_a_whole(before: &Cluster, after: &Cluster) -> bool {
         || before.status.node_labels != after.status.node_labels
 }
 
-/// Whether the driver and the quarantined Nodes are unchanged.
+/// Whether the driver, the partitions and the quarantined Nodes are unchanged.
 fn excludes_the_same(before: &Cluster, after: &Cluster) -> bool {
     let [old, new] = [before, after].map(|cluster| &cluster.status);
     old.hardware.driver == new.hardware.driver
+        && partition_rules(old).eq(partition_rules(new))
         && (old.health == new.health || old.health.quarantined() == new.health.quarantined())
+}
+
+/// Lists the facts by which a Slurm site excludes jobs. Its waits only change the rank.
+fn partition_rules(status: &ClusterStatus) -> impl Iterator<Item = impl PartialEq> {
+    let partitions = status.hardware.queue.iter().flat_map(|queue| &queue.partitions);
+    partitions.map(|it| (&it.namespace, &it.gpu_model, it.time_limit))
 }

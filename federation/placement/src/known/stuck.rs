@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use muster_model::{Attempt, AttemptState, DurationMs, Epoch, Job, Key, Layer, MemberName, Object, TimeMs};
+use muster_model::{
+    Attempt, AttemptState, DurationMs, Epoch, Job, Key, Layer, MemberName, Object, SiteQueue, TimeMs,
+};
 
 /// The default time that a member gets to start a job before another member is tried.
 pub const START_PATIENCE: DurationMs = DurationMs::from_secs(60);
@@ -56,8 +58,13 @@ impl Stuck {
         if waits.map(|attempt| attempt.epoch) == known.map(|(epoch, _)| epoch) {
             return;
         }
-        let look = waits.map(|attempt| (attempt.epoch, since(attempt).plus(self.patience)));
+        let look = waits.map(|attempt| (attempt.epoch, since(attempt).plus(self.patience_for(attempt))));
         self.look(key, look);
+    }
+
+    /// Each search decides anew whether a job leaves a Slurm queue, so the first one may come early.
+    fn patience_for(&self, attempt: &Attempt) -> DurationMs {
+        if is_in_site_queue(attempt) { self.patience.min(LOOK_AGAIN) } else { self.patience }
     }
 
     /// Whether any job is due for a search for another member.
@@ -117,7 +124,12 @@ fn is_stuck(job: &Job, attempt: &Attempt) -> bool {
     is_of_no_use && attempt.waiting.as_ref().is_some_and(|waiting| lies_there(&waiting.reason))
 }
 
+/// Whether an attempt waits for its turn at a Slurm site.
+pub(crate) fn is_in_site_queue(attempt: &Attempt) -> bool {
+    attempt.waiting.as_ref().is_some_and(|waiting| &*waiting.reason == SiteQueue::WAITS)
+}
+
 /// Returns the start of the wait: the later of the grant time and the member's reported time.
-fn since(attempt: &Attempt) -> TimeMs {
+pub(crate) fn since(attempt: &Attempt) -> TimeMs {
     attempt.waiting.as_ref().map_or(attempt.granted_at, |waiting| waiting.since.max(attempt.granted_at))
 }

@@ -30,6 +30,8 @@ pub struct Quote {
     pub transfer: DurationMs,
     /// The time until the carried datasets are there. Unlike `transfer`, it includes routes of unknown speed.
     pub data_arrival: DurationMs,
+    /// The expected wait in the member's own queue.
+    pub queue_wait: DurationMs,
     /// Datasets that must be present at the member before a pod starts.
     pub data: Vec<DataNeed>,
     /// The expected interruptions per hour, in billionths.
@@ -77,6 +79,7 @@ impl Quote {
             }
         }
         quote.add_checkpoints(prices, demand, &spec.location);
+        quote.add_queue_wait(demand, cluster, gpus.model.as_ref())?;
         if let Some(ahead) = &demand.ahead {
             quote.add_outputs(prices, ahead, &spec.location);
             quote.ahead = ahead.surcharge(member, cluster);

@@ -11,3 +11,4 @@ pub mod health;
 pub mod node_subsets;
 pub mod resolve;
 pub mod score;
+mod site_queue;

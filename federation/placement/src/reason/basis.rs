@@ -177,6 +177,12 @@ pub enum Basis {
         /// The namespace's cost per hour of waiting.
         per_hour: MicroUsd,
     },
+    /// Waiting in the queue of a Slurm site.
+    QueueWait {
+        partition: muster_model::SitePartition,
+        /// The namespace's cost per hour of waiting.
+        per_hour: MicroUsd,
+    },
     /// Checkpoints that are written to another region.
     CheckpointWrites {
         /// The expected number of checkpoints.
@@ -339,6 +345,7 @@ impl fmt::Display for Basis {
                 Speed(*mbps),
                 Human(*wait)
             ),
+            Basis::QueueWait { partition, per_hour } => queue_wait(f, partition, *per_hour),
             Basis::CheckpointWrites { writes, bytes, to, per_gib, from_book } => {
                 write!(
                     f,
@@ -455,4 +462,17 @@ pub fn price_text(class: PriceClass) -> &'static str {
         PriceClass::Spot => "spot price",
         PriceClass::OnPrem | PriceClass::OnDemand => "price",
     }
+}
+
+fn queue_wait(
+    f: &mut fmt::Formatter<'_>,
+    partition: &muster_model::SitePartition,
+    per_hour: MicroUsd,
+) -> fmt::Result {
+    let name = &partition.name;
+    if partition.wait == DurationMs(0) {
+        return write!(f, "Slurm's partition {name} has room now");
+    }
+    let source = if partition.is_observed { "as recent jobs waited" } else { "by Slurm's estimate" };
+    write!(f, "{} in Slurm's partition {name}, {source}, x ${per_hour}/h of waiting", Human(partition.wait))
 }

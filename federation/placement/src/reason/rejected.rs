@@ -85,6 +85,10 @@ pub enum Rejected {
     NoJobFiles(Arc<str>),
     /// The job's checkpoint folder is relative to the working folder of its image.
     CheckpointDirInImage,
+    /// No usable partition of the Slurm site has the job's GPUs for this namespace.
+    NoPartition(Arc<str>),
+    /// The job has no checkpoints, and takes longer than an allocation of the Slurm site.
+    TimeLimit { duration: DurationMs, limit: DurationMs },
     /// `fenceAfter` of the `Placement` that the job names leaves no room for the job's grace.
     FenceTooShort {
         /// The configured `fenceAfter`.
@@ -317,6 +321,8 @@ impl Rejected {
             | Rejected::NoPool(_)
             | Rejected::NoJobFiles(_)
             | Rejected::CheckpointDirInImage
+            | Rejected::NoPartition(_)
+            | Rejected::TimeLimit { .. }
             | Rejected::CannotReadData(_) => 7,
             Rejected::NoPrice { .. }
             | Rejected::NoReplica(_)

@@ -16,6 +16,7 @@ mod properties;
 mod replan;
 mod reservations;
 mod resource_quotas;
+mod site_queues;
 mod smaller;
 mod spread;
 mod store;

@@ -37,7 +37,7 @@ impl Machine {
     }
 
     fn has_several_nodes(&self) -> bool {
-        node_shape(&self.capacity.shapes, 1).is_some()
+        node_shape(&self.capacity.shapes, 1).is_some() && !self.has_own_queue()
     }
 
     /// Returns the places that a retry would rather not use. It uses them all the same if the hub has no others.

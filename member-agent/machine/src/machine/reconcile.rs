@@ -103,6 +103,9 @@ impl Machine {
         }
         self.ask_to_accept(epoch, now, out);
         self.ask_to_move(epoch, now, out);
+        if !self.stays_in_allocation(epoch, now, out) {
+            return;
+        }
         while let Some(record) = self.next_pod(epoch, now) {
             self.start(record, out);
         }

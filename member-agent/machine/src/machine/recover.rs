@@ -75,8 +75,9 @@ impl Machine {
             Record::Ending { epoch, ending } => self.replay_phase(epoch, Phase::Ending(ending)),
             Record::Ended { epoch, ended } => self.replay_phase(epoch, Phase::Ended(ended)),
             Record::Taken { epoch } => {
+                let is_queued = self.has_own_queue();
                 if let Some(attempt) = self.attempts.get_mut(&epoch) {
-                    attempt.taken = Some(attempt.make_report());
+                    attempt.taken = Some(attempt.make_report(is_queued));
                 }
             }
         }

@@ -34,8 +34,9 @@ pub(crate) struct InFlight {
 impl Machine {
     /// Rebuilds the report of an attempt.
     pub(crate) fn update_report(&mut self, epoch: Epoch) {
+        let is_queued = self.has_own_queue();
         let Some(attempt) = self.attempts.get_mut(&epoch) else { return };
-        attempt.report = attempt.has_report().then(|| attempt.make_report());
+        attempt.report = attempt.has_report().then(|| attempt.make_report(is_queued));
         // The acceptance must be committed before anything starts. After that, a start that is only decided is not
         // worth a commit: the hello reports it.
         let waiting = |report: &Option<AttemptReport>| report.as_ref()?.waiting.clone();

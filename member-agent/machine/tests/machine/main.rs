@@ -1,6 +1,7 @@
 //! Tests the machine as its driver uses it: inputs, actions, and crashes in between.
 
 mod acceptance;
+mod allocations;
 mod children;
 mod faults;
 mod fences;

@@ -60,6 +60,8 @@ pub struct PodExtras {
     pub images: Option<crate::backend::process::ImageSettings>,
     /// Whether a process member enforces limits on CPU and memory.
     pub has_limits: bool,
+    /// The settings of a Slurm member.
+    pub slurm: crate::backend::slurm::SlurmSettings,
 }
 
 /// Runs pods on a cluster. Clones share everything.

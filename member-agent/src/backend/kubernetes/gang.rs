@@ -43,7 +43,7 @@ mod tests {
 
     fn made(mut pod: PodSpec, size: u32) -> Value {
         let hosts = (0..size).map(|rank| format!("job-{rank}")).collect();
-        pod.gang = Some(Gang { rank: 1, size, hosts, ports: Vec::new() });
+        pod.gang = Some(Gang { rank: 1, size, hosts, ports: Vec::new(), addresses: Vec::new() });
         give_service(&mut pod);
         manifest::manifest(&pod, "a", &[], None, None).unwrap()
     }

@@ -1,6 +1,7 @@
 //! The process backend: folders and shims behind the [`Backend`] trait.
 
 mod prepare;
+mod staged;
 mod stop;
 
 use std::collections::BTreeMap;
@@ -21,6 +22,7 @@ use nix::unistd::Pid;
 use tokio::io::AsyncWriteExt;
 
 use self::prepare::Prepared;
+pub(crate) use self::staged::memory_limit;
 use super::changes::ChangeWatch;
 use super::containers::named_container;
 use super::disk::DiskWatch;
@@ -104,6 +106,8 @@ pub struct ProcessBackend {
     limits: Enforcement,
     pub(super) disk: DiskWatch,
     pub(super) open: OpenPods,
+    /// Whether its pods are only prepared here, and run on other machines.
+    is_staging: bool,
 }
 
 impl ProcessBackend {
@@ -151,6 +155,7 @@ impl ProcessBackend {
             open,
             execs: Arc::default(),
             probers: Probers::default(),
+            is_staging: false,
         })
     }
 
@@ -276,7 +281,11 @@ impl ProcessBackend {
             options = narrowed
                 .ok_or_else(|| BackendError::NoLog(format!("container {name} has not been restarted")))?;
         }
-        let has_ended = move || !dir.exists() || pod_has_ended(&pod, &dir) || has_ended_for_good(&dir, &name);
+        // The last lines of another machine may arrive long after its container's end.
+        let is_local = !self.is_staging;
+        let has_ended = move || {
+            !dir.exists() || pod_has_ended(&pod, &dir) || (is_local && has_ended_for_good(&dir, &name))
+        };
         Ok(stream_log(log, options, Following::new(Box::new(has_ended))))
     }
 }

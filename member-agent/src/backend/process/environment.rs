@@ -74,8 +74,8 @@ fn own_variables(pod: &PodSpec) -> BTreeMap<String, String> {
         own.insert("JOB_COMPLETION_INDEX".to_owned(), index.to_string());
     }
     if let Some(gang) = &pod.gang {
-        // All pods of the gang run on this machine and differ only by port: see [`super::gang_ports`].
-        let peers: Vec<_> = gang.ports.iter().map(|port| ("127.0.0.1".to_owned(), *port)).collect();
+        let ports = gang.ports.iter().enumerate();
+        let peers: Vec<_> = ports.map(|(rank, port)| (pod.address_of(rank).to_owned(), *port)).collect();
         own.extend(gang::own_variables(gang, &peers));
     }
     own.extend(pod.data.iter().flat_map(|data| data.variables(&data.files.to_string_lossy())));

@@ -1,6 +1,6 @@
 //! Name resolution between the pods of a job. There is no name server, so containers get their own hosts file.
 //!
-//! All pods of an attempt run on this machine, so every name is 127.0.0.1 and pods differ only by port.
+//! On one machine every name is 127.0.0.1, and pods differ only by port.
 
 use std::collections::BTreeMap;
 
@@ -51,11 +51,11 @@ fn of_peers(pod: &PodSpec) -> String {
     };
     let zone = format!("{}.{}.svc.cluster.local", service.name, pod.identity.namespace);
     let short = format!("{}.{}", service.name, pod.identity.namespace);
-    let mut text = format!("\n127.0.0.1 {} {short} {short}.svc {zone}\n", service.name);
-    for host in &service.pods {
+    let mut text = format!("\n{} {} {short} {short}.svc {zone}\n", pod.address_of(0), service.name);
+    for (rank, host) in service.pods.iter().enumerate() {
         let names =
             [service.name.as_str(), &short, &format!("{short}.svc"), &zone].map(|of| format!("{host}.{of}"));
-        text.push_str(&format!("127.0.0.1 {} {host}\n", names.join(" ")));
+        text.push_str(&format!("{} {} {host}\n", pod.address_of(rank), names.join(" ")));
     }
     text
 }

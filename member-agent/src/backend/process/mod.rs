@@ -41,8 +41,10 @@ mod terminal;
 mod users;
 mod volumes;
 
+pub(crate) use backend::memory_limit;
 pub use backend::{ProcessBackend, ProcessConfig, ShimCommand};
+pub(crate) use environment::INHERITED;
 pub use images::{ImageSettings, Registries, SharedPath, check_machine};
-pub(crate) use images::{PULLING, check_gpus};
+pub(crate) use images::{PULLING, check_gpus, logins_of};
 pub(crate) use limits::Enforcement;
 pub use users::UidRange;

@@ -49,6 +49,10 @@ pub(crate) fn observe(pod: &PodId, dir: &Path) -> Result<Observation, BackendErr
     if let Some(exit) = exit_record(dir)? {
         return Ok(Observation { spec, shim: None, state: PodState::Ended(exit) });
     }
+    if spec.boot_id.is_empty() {
+        let why = "it runs on another machine".to_owned();
+        return Ok(Observation { spec, shim: None, state: PodState::Unknown { why } });
+    }
     if spec.boot_id != boot_id().map_err(system("read the boot id"))? {
         // Unsynced records may be torn after a power failure, so they are ignored.
         let state = settle(dir, ExitReason::Lost, "the machine was booted since")?;

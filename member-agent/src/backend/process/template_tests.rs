@@ -295,7 +295,7 @@ fn the_pods_of_a_gang_know_each_other() {
     let of = |size, ports: Vec<u16>, env: &Value| {
         let mut pod = pod(&with(&json!({"env": env})));
         pod.identity.index = Some(1);
-        pod.gang = Some(crate::backend::pod::Gang { rank: 1, size, hosts: Vec::new(), ports });
+        pod.gang = Some(crate::backend::pod::Gang { rank: 1, size, hosts: vec![], ports, addresses: vec![] });
         let env = read_pod(&pod, true).unwrap().containers.remove(0).env;
         let names = ["RANK", "WORLD", "MASTER", "PEERS"];
         let about = env.iter().filter(|(name, _)| names.iter().any(|word| name.contains(word)));

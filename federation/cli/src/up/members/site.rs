@@ -41,6 +41,7 @@ impl MemberEntry {
                     .to_owned(),
             );
         }
+        self.slurm_settings()?;
         self.team_cache()?;
         self.check_images()?;
         self.env.iter().try_for_each(|(name, value)| self.site_file(name, value).map(drop))
@@ -49,8 +50,12 @@ impl MemberEntry {
     /// Returns the settings, with the contents of their files.
     pub(super) fn site(&self) -> Result<PodExtras, String> {
         self.check_site()?;
-        let mut site =
-            PodExtras { team_cache: self.team_cache()?, has_limits: self.limits, ..PodExtras::default() };
+        let mut site = PodExtras {
+            team_cache: self.team_cache()?,
+            has_limits: self.limits,
+            slurm: self.slurm_settings()?,
+            ..PodExtras::default()
+        };
         let mut paths = Vec::new();
         for (name, value) in &self.env {
             let text = match self.site_file(name, value)? {

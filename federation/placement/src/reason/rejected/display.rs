@@ -40,6 +40,8 @@ impl fmt::Display for Rejected {
             Rejected::CannotReadData(why) => write!(f, "its pods cannot read datasets: {why}"),
             Rejected::NoJobFiles(why) => write!(f, "its pods get no working folder or outputs: {why}"),
             Rejected::CheckpointDirInImage => f.write_str("the checkpoint folder is relative to an image's"),
+            Rejected::NoPartition(namespace) => write!(f, "no Slurm partition takes this job of {namespace}"),
+            Rejected::TimeLimit { duration, limit } => time_limit(f, *duration, *limit),
             Rejected::AgentTooOld(level) => write!(f, "its agent is too old: the job needs level {level}"),
             Rejected::FenceTooShort { after, needed } => fence_too_short(f, *after, *needed),
             Rejected::Sovereignty { dataset, place, allowed } => {
@@ -229,4 +231,13 @@ fn cluster_selector(
         Some(places) => write!(f, "it is not in {places}"),
         None => write!(f, "its labels do not match clusterSelector {rule}"),
     }
+}
+
+fn time_limit(f: &mut fmt::Formatter<'_>, duration: DurationMs, limit: DurationMs) -> fmt::Result {
+    write!(
+        f,
+        "Slurm ends jobs after {}, and this one takes {} without checkpoints",
+        Human(limit),
+        Human(duration)
+    )
 }

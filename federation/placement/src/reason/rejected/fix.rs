@@ -102,6 +102,8 @@ impl Rejected {
             Rejected::CannotReadData(_) => "name `datasetVolume` in the member's entry".to_owned(),
             Rejected::AgentTooOld(_) => "upgrade the member's agent to the version of the hub".to_owned(),
             Rejected::NoJobFiles(_) => "run the job without a working folder, setup and outputs".to_owned(),
+            Rejected::NoPartition(_) => "check slurm.namespaces in the member's entry".to_owned(),
+            Rejected::TimeLimit { .. } => "add --checkpoint-dir, to continue in a new allocation".to_owned(),
             Rejected::CheckpointDirInImage => "add --workdir, or make --checkpoint-dir absolute".to_owned(),
             Rejected::CannotFence(_) => "set spec.partitionPolicy to Keep or DuplicateOk".to_owned(),
             Rejected::FenceTooShort { needed, .. } => format!(

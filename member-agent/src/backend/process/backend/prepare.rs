@@ -128,7 +128,12 @@ impl ProcessBackend {
         Ok(ShimSpec {
             version: ShimSpec::VERSION,
             pod: pod.identity.clone(),
-            boot_id: boot_id().map_err(system("read the boot id"))?,
+            boot_id: if self.is_staging {
+                String::new()
+            } else {
+                boot_id().map_err(system("read the boot id"))?
+            },
+            keeper: None,
             containers: containers.collect::<Result<_, _>>()?,
             sandbox: plan.sandbox,
             grace_ms: plan.grace_ms,

@@ -19,7 +19,7 @@ use muster_model::ImageUse;
 
 pub(crate) use self::devices::check_gpus;
 pub(crate) use self::plan::InImages;
-pub(crate) use self::pulls::{PULLING, Pulled, Pulls};
+pub(crate) use self::pulls::{PULLING, Pulled, Pulls, logins_of};
 use crate::backend::PodSpec;
 
 /// The `images` of a member's entry.

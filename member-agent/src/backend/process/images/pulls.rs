@@ -3,7 +3,7 @@
 //! A pull goes on in the background while the pod's start is refused and tried again, so the pod can be stopped meanwhile.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use muster_images::{Lease, Logins, Pull, Request, Store};
@@ -80,7 +80,7 @@ impl Pulls {
         for list in ["initContainers", "containers"] {
             containers.extend(spec.as_ref().map(|spec| spec.list(list)).transpose()?.into_iter().flatten());
         }
-        let (logins, warnings) = self.logins(pod).await;
+        let (logins, warnings) = logins_of(pod, self.site_logins.as_deref()).await;
         // All pulls begin before any is awaited.
         let mut wishes = Vec::new();
         for container in &containers {
@@ -94,27 +94,6 @@ impl Pulls {
             by_container.insert(container.required_text("name")?.to_owned(), lease);
         }
         Ok(Pulled { by_container, warnings })
-    }
-
-    /// As on Kubernetes, a Secret that cannot be used is only a warning: the image may be public.
-    async fn logins(&self, pod: &PodSpec) -> (Logins, Vec<String>) {
-        let mut logins = Logins::default();
-        let mut warnings = Vec::new();
-        let secrets = pod.template["spec"]["imagePullSecrets"].as_array().into_iter().flatten();
-        for name in secrets.filter_map(|secret| secret["name"].as_str()) {
-            let file =
-                pod.documents.get(DocumentKind::Secret, name).ok_or("it does not exist").and_then(|data| {
-                    SECRET_KEYS.iter().find_map(|key| data.get(*key)).ok_or("it has no .dockerconfigjson")
-                });
-            let fault = file.and_then(|file| logins.add(file)).err();
-            warnings.extend(fault.map(|fault| format!("the pull secret {name} is not used: {fault}")));
-        }
-        if let Some(path) = &self.site_logins {
-            let file = tokio::fs::read(path).await.map_err(|_| "it cannot be read");
-            let fault = file.and_then(|file| logins.add(&file)).err();
-            warnings.extend(fault.map(|fault| format!("images.logins of the member is not used: {fault}")));
-        }
-        (logins, warnings)
     }
 
     fn begin(&self, pod: &PodId, container: &Fields<'_>, logins: &Logins) -> Result<Wish, BackendError> {
@@ -189,6 +168,27 @@ impl Pulls {
     fn set(&self, pod: &PodId, container: &str, wish: Wish) {
         self.wishes.lock().entry(pod.clone()).or_default().insert(container.to_owned(), wish);
     }
+}
+
+/// Returns a pod's logins and warnings. As on Kubernetes, a Secret that cannot be used is only a warning: the image may be public.
+pub(crate) async fn logins_of(pod: &PodSpec, site_logins: Option<&Path>) -> (Logins, Vec<String>) {
+    let mut logins = Logins::default();
+    let mut warnings = Vec::new();
+    let secrets = pod.template["spec"]["imagePullSecrets"].as_array().into_iter().flatten();
+    for name in secrets.filter_map(|secret| secret["name"].as_str()) {
+        let file =
+            pod.documents.get(DocumentKind::Secret, name).ok_or("it does not exist").and_then(|data| {
+                SECRET_KEYS.iter().find_map(|key| data.get(*key)).ok_or("it has no .dockerconfigjson")
+            });
+        let fault = file.and_then(|file| logins.add(file)).err();
+        warnings.extend(fault.map(|fault| format!("the pull secret {name} is not used: {fault}")));
+    }
+    if let Some(path) = site_logins {
+        let file = tokio::fs::read(path).await.map_err(|_| "it cannot be read");
+        let fault = file.and_then(|file| logins.add(&file)).err();
+        warnings.extend(fault.map(|fault| format!("images.logins of the member is not used: {fault}")));
+    }
+    (logins, warnings)
 }
 
 /// Counts in fifths, because each new message becomes an Event.

@@ -45,6 +45,32 @@ fn hardware_and_records_of_a_member() {
 }
 
 #[test]
+fn queue_of_a_slurm_site() {
+    let partition = SitePartition {
+        namespace: "a".into(),
+        name: "b".into(),
+        gpu_model: Some(GpuModel::new("c")),
+        time_limit: Some(DurationMs(4)),
+        wait: DurationMs(5),
+        is_observed: true,
+    };
+    let mut status = ClusterStatus::default();
+    *Arc::make_mut(&mut status.hardware).queue =
+        Some(SiteQueue { partitions: vec![partition], max_wait: DurationMs(7) });
+    let spec = ClusterSpec::new(Location::region("onprem", "campus"));
+    check_status(
+        Status::Cluster(Box::new(Cluster { spec, status })),
+        &expect![[r#"
+        0a1b0a0a6a6f62732e626174636812067465616d2d611a05747261696e123b0a
+        100a1b2c3d0000400080000000000000051088d2b9c49f34180220e7242a0908
+        88c3bec49f34101e4210feed00000000000000000000000000021a020a002202
+        0a009a013a0a160a100a066f6e7072656d120663616d7075731001180112201a
+        020a002a004002e21c1522130a0f0a01611201621a01632004280530011007
+    "#]],
+    );
+}
+
+#[test]
 fn faults_of_a_job() {
     let rank =
         RankState { pod: "p".into(), node: "n".into(), gpu_percent: Some(4), last_lines: "step".into() };

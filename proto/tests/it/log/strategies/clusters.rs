@@ -12,7 +12,7 @@ pub fn cluster_spec() -> Of<ClusterSpec> {
     each!(ClusterSpec {
         location: location(),
         price_class: one_of![PriceClass::OnPrem, PriceClass::OnDemand, PriceClass::Spot],
-        backend: one_of![Backend::Process, Backend::Simulated, Backend::Kubernetes],
+        backend: one_of![Backend::Process, Backend::Simulated, Backend::Kubernetes, Backend::Slurm],
         labels: proptest::collection::btree_map(text(), text(), 0..4),
         taints: vec(taint(), 0..3),
         unschedulable: any::<bool>(),
@@ -100,7 +100,7 @@ pub fn incarnation() -> Of<Incarnation> {
 }
 
 pub fn gpu_source() -> Of<GpuSource> {
-    one_of![GpuSource::Nvml, GpuSource::Simulated, GpuSource::Kubernetes]
+    one_of![GpuSource::Nvml, GpuSource::Simulated, GpuSource::Kubernetes, GpuSource::Slurm]
 }
 
 pub fn node_shape() -> Of<NodeShape> {

@@ -29,7 +29,8 @@ pub fn hardware() -> Of<Added<Arc<Hardware>>> {
     each!(Hardware {
         driver: option::of(driver),
         signals: vec(signal, 0..2),
-        images: vec(any::<u32>().prop_map(muster_model::ImageKey), 0..3).prop_map(muster_model::Added)
+        images: vec(any::<u32>().prop_map(muster_model::ImageKey), 0..3).prop_map(muster_model::Added),
+        queue: option::of(site_queue()).prop_map(Added)
     })
     .prop_map(Arc::new)
     .prop_map(Added)
@@ -72,4 +73,16 @@ pub fn job_faults() -> Of<JobFaults> {
 
 fn rank() -> Of<RankState> {
     each!(RankState { pod: text(), node: text(), gpu_percent: option::of(any::<u32>()), last_lines: text() })
+}
+
+fn site_queue() -> Of<SiteQueue> {
+    let partition = each!(SitePartition {
+        namespace: text(),
+        name: text(),
+        gpu_model: option::of(gpu_model()),
+        time_limit: option::of(duration()),
+        wait: duration(),
+        is_observed: any::<bool>()
+    });
+    each!(SiteQueue { partitions: vec(partition, 0..3), max_wait: duration() }).boxed()
 }

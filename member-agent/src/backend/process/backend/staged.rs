@@ -1,0 +1,61 @@
+//! Splits a start in two, for pods that are prepared on one machine and run on another that shares its disk.
+
+use std::path::PathBuf;
+
+use super::prepare::Prepared;
+use super::{ProcessBackend, ProcessConfig};
+use crate::backend::folder::PodFolders;
+use crate::backend::process::fields::Fields;
+use crate::backend::process::limits;
+use crate::backend::{BackendError, PodId, PodSpec};
+use crate::shim::confidential::Confidential;
+use crate::shim::spec::ShimSpec;
+
+/// A pod whose folder and spec are written.
+pub(crate) struct Staged {
+    pub(crate) dir: PathBuf,
+    pub(crate) warnings: Vec<String>,
+    pub(crate) confidential: Confidential,
+}
+
+impl ProcessBackend {
+    /// Opens a backend that only stages pods. They inherit the variables of the machine that runs them.
+    pub(crate) fn open_staging(config: ProcessConfig) -> Result<ProcessBackend, BackendError> {
+        let backend = ProcessBackend::open(config)?;
+        Ok(ProcessBackend { is_staging: true, inherited: Default::default(), ..backend })
+    }
+
+    pub(crate) fn folders(&self) -> &PodFolders {
+        &self.folders
+    }
+
+    /// Does the first half of a start. Blocks.
+    pub(crate) fn stage(&self, pod: PodSpec) -> Result<Staged, BackendError> {
+        let id = pod.id.clone();
+        let prepared = self.prepare(pod, None).inspect_err(|_| self.caches.leave(&id))?;
+        Ok(Staged { dir: prepared.dir, warnings: prepared.warnings, confidential: prepared.confidential })
+    }
+
+    /// Does the second half, with the spec that was completed for this machine.
+    pub(crate) async fn launch_staged(
+        &self,
+        pod: &PodId,
+        spec: &ShimSpec,
+        confidential: Confidential,
+    ) -> Result<(), BackendError> {
+        let dir = self.folders.create(pod, spec)?;
+        self.open.add(pod);
+        self.launch(&Prepared { dir, warnings: Vec::new(), confidential, ports: Vec::new(), cpus: None })
+            .await
+    }
+}
+
+/// Returns the sum of the memory limits of a pod's main containers.
+pub(crate) fn memory_limit(pod: &PodSpec) -> Result<u64, BackendError> {
+    let Some(spec) = Fields::template(&pod.template).object("spec")? else { return Ok(0) };
+    let mut sum = 0_u64;
+    for container in spec.list("containers")? {
+        sum = sum.saturating_add(limits::of(&container)?.memory_bytes.unwrap_or(0));
+    }
+    Ok(sum)
+}
