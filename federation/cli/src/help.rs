@@ -12,7 +12,7 @@ pub struct Group {
 pub const GROUPS: [Group; 7] = [
     Group {
         heading: "Run jobs",
-        commands: &["run", "pipeline", "notebook", "apply", "new", "plan", "retry", "cancel", "delete"],
+        commands: &["run", "sbatch", "pipeline", "notebook", "apply", "new", "plan", "retry", "cancel", "delete"],
     },
     Group {
         heading: "Follow jobs",

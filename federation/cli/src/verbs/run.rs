@@ -13,6 +13,7 @@ pub mod options;
 pub mod outputs;
 mod relay;
 pub mod retry;
+pub mod sbatch;
 pub mod secrets;
 mod shell;
 mod submit;
@@ -88,6 +89,8 @@ pub struct RunArgs {
     format: Option<DataFormat>,
     #[command(flatten)]
     hub: HubArgs,
+    #[arg(skip)]
+    batch: Option<sbatch::BatchJob>,
 }
 
 /// The form in which the user wants a job's results.
@@ -128,7 +131,7 @@ pub async fn run(mut args: RunArgs) -> anyhow::Result<Exit> {
     let mut job = submission.create(api).await?;
     let delivery = Delivery { folder: args.output, sort: args.sort };
     if args.detach {
-        return detach(&job);
+        return args.batch.map_or_else(|| detach(&job), |batch| batch.announce(&job.name.name));
     }
     let Some(session) = args.job.session() else { return Box::pin(attend(job, &delivery)).await };
     let exit = Box::pin(session.hold(&mut job)).await?;
@@ -173,6 +176,9 @@ impl RunArgs {
         }
         let outputs = if self.output.is_some() { "true" } else { "if-supported" };
         manifest["metadata"]["annotations"][JobFiles::OUTPUTS_ANNOTATION] = json!(outputs);
+        if let Some(batch) = &self.batch {
+            batch.complete(manifest, submission.has_own_image);
+        }
         Ok(submission)
     }
 }

@@ -4,7 +4,7 @@ use clap::Subcommand;
 
 use super::access::{auth, team, user};
 use super::replay::{simulate, whatif};
-use super::run::{outputs, retry};
+use super::run::{outputs, retry, sbatch};
 use super::{
     apply, audit, backup, burst, ca, cancel, chaos, checkpoint, cluster, completion, console, cost, curves,
     dataset, delete, describe, doctor, events, exec, gameday, gateway, get, idle, import, inspect,
@@ -20,6 +20,8 @@ pub enum Verb {
     Apply(apply::ApplyArgs),
     /// Run a command as a job, print its output and return its exit code
     Run(Box<super::run::RunArgs>),
+    /// Run a batch script of Slurm as a job, on any member
+    Sbatch(sbatch::SbatchArgs),
     /// Start or resume JupyterLab as a job, and forward its port
     Notebook(notebook::NotebookArgs),
     /// Run, follow, retry and stop Kubeflow pipelines
@@ -140,6 +142,7 @@ pub async fn run(verb: Verb) -> anyhow::Result<Exit> {
     match verb {
         Verb::Apply(args) => apply::run(args).await,
         Verb::Run(args) => Box::pin(super::run::run(*args)).await,
+        Verb::Sbatch(args) => Box::pin(sbatch::run(args)).await,
         Verb::Retry(args) => Box::pin(retry::run(args)).await,
         Verb::Outputs(args) => Box::pin(outputs::run(args)).await,
         Verb::New(args) => new::run(args).await,

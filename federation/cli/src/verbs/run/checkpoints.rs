@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use clap::Args;
-use muster_model::{CheckpointDir, DurationMs};
+use muster_member_agent::backend::slurm::EarlySignal;
+use muster_model::{CheckpointDir, DurationMs, SiteQueue};
+use serde_json::{Value, json};
 
 use super::headings::CHECKPOINTS;
 use crate::verbs::logs::parse_duration;
@@ -27,9 +29,26 @@ pub struct CheckpointArgs {
     /// Time between SIGTERM and SIGKILL, for a last save and its upload [default: 30s]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, help_heading = CHECKPOINTS)]
     pub grace: Option<Duration>,
+    /// On Slurm members, send this signal to the main process before a time limit or a preemption, such as USR1@120
+    #[arg(long, value_name = "SIGNAL[@SECONDS]", value_parser = early_signal, help_heading = CHECKPOINTS)]
+    signal: Option<String>,
+}
+
+fn early_signal(text: &str) -> Result<String, &'static str> {
+    text.parse::<EarlySignal>().map(|_| text.to_owned())
 }
 
 impl CheckpointArgs {
+    /// Tells a pod template how its program is stopped.
+    pub fn describe_stop(&self, template: &mut Value) {
+        if let Some(grace) = self.grace {
+            template["spec"]["terminationGracePeriodSeconds"] = json!(grace.as_secs());
+        }
+        if let Some(signal) = &self.signal {
+            template["metadata"]["annotations"][SiteQueue::SIGNAL_ANNOTATION] = json!(signal);
+        }
+    }
+
     pub fn annotations(&self) -> [(&'static str, Option<String>); 4] {
         [
             (CheckpointDir::ANNOTATION, self.checkpoint_dir.clone()),

@@ -179,9 +179,7 @@ impl JobArgs {
         if let Some(time) = self.pod.options.time {
             spec["template"]["spec"]["activeDeadlineSeconds"] = json!(time.as_secs());
         }
-        if let Some(grace) = self.pod.options.checkpoints.grace {
-            spec["template"]["spec"]["terminationGracePeriodSeconds"] = json!(grace.as_secs());
-        }
+        self.pod.options.checkpoints.describe_stop(&mut spec["template"]);
         if facts.is_restricted {
             restrict(&mut spec["template"]["spec"]);
         }
