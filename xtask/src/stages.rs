@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  build --+-- unit --- e2e --+-- cluster --- kube-1* --- bench --- workbench*    tests with deadlines
-//!  tools --+-- kubernetes ----+-- kube-2* --- manual* --- training* --- models*
+//!  tools --+-- kubernetes ----+-- kube-2* --- manual* --- training* --- models* --- slurm*
 //!          +-- add-ons* ------+
 //!          +-- check, mutants*, sim, ...                           use the time that these leave
 //!
@@ -34,12 +34,22 @@ pub const BUILD: &str = "build";
 /// The stages of `--quick`.
 pub const QUICK: [&str; 3] = ["tidy", BUILD, "unit"];
 /// The stages that only `--full` runs. Suites with large outside programs belong here.
-pub const FULL_ONLY: [&str; 9] =
-    ["add-ons", "kube-1", "kube-2", "manual", "training", "models", "workbench", "production", "mutants"];
+pub const FULL_ONLY: [&str; 10] = [
+    "add-ons",
+    "kube-1",
+    "kube-2",
+    "manual",
+    "training",
+    "models",
+    "slurm",
+    "workbench",
+    "production",
+    "mutants",
+];
 
 /// Each stage with those that it follows, its niceness, its budget and its command.
 #[rustfmt::skip]
-pub static STAGES: [Stage; 26] = [
+pub static STAGES: [Stage; 27] = [
     stage("tidy",       &[],                      0,  2, "xtask tidy"),
     stage(BUILD,        &[],                      0, 18, "xtask build"),
     stage("tools",      &[],                      5, 20, TOOLS),
@@ -53,6 +63,7 @@ pub static STAGES: [Stage; 26] = [
     stage("manual",     &["kube-2"],              0,  4, "kube -- nextest --profile manual"),
     stage("training",   &["manual"],              0, 25, "kube --no-add-ons --clusters 1 -- nextest --profile training"),
     stage("models",     &["training"],            0, 10, "nextest --profile models"),
+    stage("slurm",      &["models"],              0, 15, "nextest --profile slurm"),
     stage("workbench",  &["bench", "add-ons"],    0, 25, "kube --no-add-ons --clusters 1 -- nextest --profile workbench"),
     stage("production", &["workbench"],           0, 15, "kube --no-add-ons -- nextest --profile production"),
     stage("bench",       &["e2e", "kube-1"],       0,  2, "bench all --smoke"),

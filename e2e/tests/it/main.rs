@@ -60,6 +60,7 @@ mod scheduled_backups;
 mod sealed;
 mod security;
 mod simulate;
+mod slurm;
 mod spot;
 mod stopping;
 mod store;

@@ -23,6 +23,7 @@ macro_rules! conformance {
         conformance!(@world simulated, Some(SimulatedWorld::new()), $($case $($needs)?),*);
         // It exists beside the real clusters that `cargo xtask kube` starts.
         conformance!(@world kubernetes, ClusterWorld::new(), $($case $($needs)?),*);
+        conformance!(@world slurm, crate::slurm_world::SlurmWorld::new(), $($case $($needs)?),*);
     };
     (@world $name:ident, $world:expr, $($case:ident $($needs:ident)?),*) => {
         mod $name {

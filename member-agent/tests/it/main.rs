@@ -14,5 +14,6 @@ mod pods;
 mod probes;
 mod processes;
 mod shim_faults;
+mod slurm_world;
 mod users;
 mod worlds;

@@ -1,0 +1,66 @@
+//! Members on a real Slurm site: the sessions in `e2e/slurm`. The first one runs docs/recipes/slurm.md.
+
+use std::process::Command;
+
+use muster_e2e::local::muster_exe;
+use muster_e2e::tools::{Tool, or_skip};
+
+use crate::sandbox;
+
+/// `release` names a Debian release; the empty name stands for the Slurm of this machine.
+fn passes(release: &str, session: &[&str]) {
+    let Some([kubectl]) = or_skip([Tool::Kubectl134]) else { return };
+    if !sandbox::is_available() {
+        return;
+    }
+    let mut run = Command::new(sandbox::checkout().join("e2e/slurm/run"));
+    run.arg(format!("muster={}", muster_exe().display())).arg(format!("kubectl={}", kubectl.display()));
+    let status = run.args(session).env("SLURM_DEBIAN", release).status().unwrap();
+    assert!(status.success(), "{session:?} failed");
+}
+
+#[test]
+fn jobs_run_on_a_site_and_overflow_to_a_cloud() {
+    passes("", &["jobs.sh"]);
+}
+
+/// Only `--full` runs these.
+mod full {
+    use super::passes;
+
+    const RELEASES: [&str; 2] = ["", "trixie"];
+
+    #[test]
+    fn jobs_run_on_a_newer_release() {
+        passes("trixie", &["jobs.sh"]);
+    }
+
+    #[test]
+    fn interrupted_jobs_continue() {
+        for release in RELEASES {
+            passes(release, &["interruptions.sh"]);
+        }
+    }
+
+    #[test]
+    fn waits_and_refusals_are_explained() {
+        for release in RELEASES {
+            passes(release, &["queue.sh"]);
+        }
+    }
+
+    #[test]
+    fn the_habits_of_sites_do_no_harm() {
+        passes("", &["habits.sh"]);
+    }
+
+    #[test]
+    fn images_run_through_apptainer() {
+        passes("", &["images.sh"]);
+    }
+
+    #[test]
+    fn each_job_runs_once_in_200_kills() {
+        passes("", &["kills.sh", "200"]);
+    }
+}
