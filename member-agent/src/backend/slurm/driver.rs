@@ -271,7 +271,11 @@ impl Driver {
             lanes
         };
         self.site.lanes = self.shared.with(estimate).await;
-        let report = self.site.report(&self.shared.settings);
+        let mut report = self.site.report(&self.shared.settings);
+        // The hub takes the pods of a member in trouble as unknown, but jobs run on in a closed partition.
+        if self.shared.with(|ledger| ledger.has_pods()).await {
+            report.trouble.clear();
+        }
         if !report.trouble.is_empty() && report.trouble != self.shared.report.borrow().trouble {
             tracing::warn!(trouble = report.trouble, "the member takes no jobs");
         }

@@ -56,6 +56,8 @@ pub(super) struct Ledger {
     changed: BTreeSet<PodId>,
     /// The ends that the watcher has not heard of.
     ended: Vec<ObservedPod>,
+    /// When the first allocation without its GPUs was seen, since a pod with GPUs has last begun.
+    void_since: Option<Instant>,
     pub(super) waits: Waits,
     /// Whether a pod waits for Slurm's word, or a job for its cancellation.
     pub(super) wants_listing: bool,
@@ -201,6 +203,9 @@ impl Ledger {
         };
         let now = Instant::now();
         if status.started_at_ms.is_some() {
+            if pod.first_seen_running.is_none() && !pod.identity.gpus.is_empty() {
+                self.void_since = None;
+            }
             pod.first_seen_running.get_or_insert(now);
         }
         if status.samples != pod.status.samples {

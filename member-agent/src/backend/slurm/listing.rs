@@ -84,6 +84,8 @@ pub(super) enum Outcome {
     OutOfMemory,
     NodeFailed,
     Forgotten,
+    /// It got no GPUs. Release 22.05 starts waiting jobs like that in the seconds after its own restart.
+    Void,
 }
 
 impl Listing {
@@ -130,6 +132,7 @@ pub(super) fn explain(id: u64, reason: &str, start: Option<TimeMs>) -> (&'static
     let known = REASONS.iter().find(|(beginning, ..)| reason.starts_with(beginning));
     let passes = known.is_none_or(|(_, passes, _)| *passes) && !reason.contains("PerJob");
     let cause = known.map_or_else(|| reason.to_owned(), |(.., meaning)| format!("{meaning} ({reason})"));
+    let cause = cause.trim_end_matches(" (None)");
     if !passes {
         return (SiteQueue::REFUSED, format!("Slurm job {id} cannot start: {cause}"));
     }

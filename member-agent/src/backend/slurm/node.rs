@@ -21,9 +21,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use tokio::signal::unix::{SignalKind, signal};
 
-use self::layout::{Layout, variable};
+use self::layout::{GPU_VARIABLES, Layout, variable};
 use super::commands::{call, duration};
-use super::records::{ALLOCATION_FILE, Allocation, Claimant, claim, is_claimed};
+use super::records::{ALLOCATION_FILE, Allocation, Claimant, NO_GPUS, claim, is_claimed};
 use super::shared_disk;
 use crate::backend::process::{ProcessBackend, ProcessConfig, ShimCommand};
 use crate::shim::isolation::IsolationRequest;
@@ -77,6 +77,10 @@ async fn batch(dir: &Path) -> Result<()> {
     if !is_recorded || !claim(dir, Claimant::Job).context("claim the allocation")? {
         bail!("this job was withdrawn or has run before, so it starts nothing");
     }
+    let has_gpus = GPU_VARIABLES.iter().any(|name| std::env::var_os(name).is_some());
+    if allocation.needs.gpus > 0 && !has_gpus {
+        bail!("{NO_GPUS}; its gres.conf needs File or AutoDetect");
+    }
     let left = time_left(id, &allocation).await;
     let pods = allocation.tasks.len();
     if allocation.needs.runs_in_batch_step(pods) {
@@ -85,7 +89,7 @@ async fn batch(dir: &Path) -> Result<()> {
     run_step(dir, &allocation, left).await
 }
 
-/// Runs the keepers of a gang as the tasks of one step. Slurm refuses steps for some seconds after its own restart.
+/// Runs the keepers of a gang as the tasks of one step. No step can begin while `slurmctld` is down.
 async fn run_step(dir: &Path, allocation: &Allocation, left: Option<Duration>) -> Result<()> {
     // Slurm would kill the step as soon as its batch script ends.
     let _outlived = signal(SignalKind::terminate()).context("listen for SIGTERM")?;

@@ -29,6 +29,8 @@ pub(super) const STATUS_FILE: &str = "status.json";
 pub(super) const CONFIDENTIAL_FILE: &str = "confidential.json";
 /// The output of the batch script, the setup lines included.
 pub(super) const OUTPUT_FILE: &str = "slurm.out";
+/// Part of that output if the allocation lacks the GPUs that it has asked for.
+pub(super) const NO_GPUS: &str = "Slurm has given the job no GPUs";
 const CLAIM_FILE: &str = "claim";
 
 /// The folders of a Slurm member.

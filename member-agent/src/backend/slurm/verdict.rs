@@ -87,6 +87,7 @@ impl Evidence<'_> {
                 lost("JobForgotten", "is unknown to Slurm, and left no result")
             }
             Outcome::Forgotten => (ExitReason::NotStarted, format!("{job} is unknown to Slurm")),
+            Outcome::Void => (ExitReason::NotStarted, format!("{job} got no GPUs")),
             Outcome::Exited if has_begun => lost("KeeperLost", &format!("ended without a result: {output}")),
             Outcome::Exited if output.is_empty() => {
                 let advice =

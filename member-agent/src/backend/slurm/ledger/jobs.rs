@@ -11,7 +11,9 @@ use super::Ledger;
 use crate::backend::PodId;
 use crate::backend::slurm::commands::one_line;
 use crate::backend::slurm::listing::{HELD, Listed, Listing, Outcome, State, explain};
-use crate::backend::slurm::records::{ALLOCATION_FILE, Allocation, Claimant, OUTPUT_FILE, Submitted, claim};
+use crate::backend::slurm::records::{
+    ALLOCATION_FILE, Allocation, Claimant, NO_GPUS, OUTPUT_FILE, Submitted, claim,
+};
 use crate::backend::slurm::shared_disk;
 use crate::backend::slurm::waits::Waits;
 use crate::file_tree;
@@ -22,6 +24,8 @@ use crate::shim::deadline::Deadline;
 const ENDING: Duration = Duration::from_secs(20);
 /// The time in which a keeper that Slurm has given up sees its order to stop.
 const ABANDONING: Duration = Duration::from_secs(10);
+/// The time for which allocations without GPUs are replaced. After it, the site is taken to be misconfigured.
+const VOID_PATIENCE: Duration = Duration::from_secs(300);
 const OUTPUT_BYTES_MAX: i64 = 2_048;
 
 pub(super) struct Job {
@@ -104,6 +108,10 @@ impl Ledger {
             job.wait = Some(wait);
             self.changed.extend(pods);
         }
+    }
+
+    pub(in crate::backend::slurm) fn has_pods(&self) -> bool {
+        !self.pods.is_empty()
     }
 
     /// Returns false if the job has begun.
@@ -244,6 +252,9 @@ impl Ledger {
             return Ok(());
         }
         let output = last_lines(&self.folders.jobs().join(name).join(OUTPUT_FILE)).unwrap_or_default();
+        let is_void = output.contains(NO_GPUS)
+            && self.void_since.get_or_insert_with(Instant::now).elapsed() < VOID_PATIENCE;
+        let outcome = if is_void { Outcome::Void } else { outcome };
         self.jobs.entry(name.to_owned()).and_modify(|job| job.outcome = Some((outcome, output)));
         self.open_pods(name).iter().for_each(|pod| self.look_at(pod));
         if self.open_pods(name).is_empty() { self.forget(name) } else { Ok(()) }

@@ -33,6 +33,7 @@ impl Ledger {
             unsent: VecDeque::new(),
             changed: BTreeSet::new(),
             ended: Vec::new(),
+            void_since: None,
             waits: Waits::default(),
             wants_listing: false,
         };

@@ -6,7 +6,7 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::backend::slurm::listing::Listing;
-use crate::backend::slurm::records::{Claimant, Submitted, claim};
+use crate::backend::slurm::records::{Claimant, NO_GPUS, OUTPUT_FILE, Submitted, claim};
 
 const SUFFIX: &str = ".muster-1";
 
@@ -93,6 +93,16 @@ fn a_pod_on_a_lost_node_ends_only_when_its_keeper_has_stopped_it() {
     site.publish(Some(unseen_end(ExitReason::Stopped, String::new())));
     site.list(&[(7, "NODE_FAIL", "None", &name)]);
     assert_eq!(site.end().unwrap().message, "NodeLost: Slurm job 7 lost a node");
+}
+
+#[test]
+fn an_allocation_without_its_gpus_counts_as_no_start() {
+    let mut site = Site::new();
+    let name = site.name.clone();
+    assert!(claim(&site.job_folder(), Claimant::Job).unwrap());
+    std::fs::write(site.job_folder().join(OUTPUT_FILE), format!("muster: {NO_GPUS}")).unwrap();
+    site.list(&[(7, "FAILED", "NonZeroExitCode", &name)]);
+    assert_eq!(site.end().unwrap().reason, ExitReason::NotStarted);
 }
 
 #[test]
