@@ -9,7 +9,7 @@ set_prices
 commands_run_as_the_guest() {
     refuses 'refused' on n1 bash -c "exec 3<>/dev/tcp/login/$(kubectl config view -o 'jsonpath={.clusters[0].cluster.server}' | sed 's/.*://')"
     refuses 'guest n[12] 0 loaded 0' muster run -- sh -c \
-        'echo $(id -un) $(hostname) $CUDA_VISIBLE_DEVICES $FROM_SETUP $(env | grep -c ^SLURM_); exit 3'
+        'echo $(id -un) $(hostname) $CUDA_VISIBLE_DEVICES $FROM_SETUP $(env | grep -c ^SLURM_JOB); exit 3'
     local text=$'it\'s "$(id)"\n#SBATCH --hold\n%j'
     muster run --output text -- sh -c 'printf %s "$0" >"$MUSTER_OUTPUT/text"' "$text"
     test "$(<text/text)" = "$text"

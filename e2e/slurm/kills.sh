@@ -32,7 +32,7 @@ eventually prints "^$1$" sh -c 'kubectl get jobs | grep -c " Complete "'
 test "$(find runs -type f | wc -l)" = $(($1 + $1 / 5))
 test "$(cat runs/* | wc -l)" = $(($1 + $1 / 5))
 for kill in $(seq 1 9 "$1"); do
-    muster download "job/j$kill" "results/$kill" >/dev/null
+    muster outputs "j$kill" --to "results/$kill"
     grep -qrx "$kill" "results/$kill"
 done
 eventually prints '^$' squeue --noheader

@@ -17,7 +17,8 @@ start_all() {
 # join_site [SETTINGS]: the guest joins as `campus`, with this `slurm` section in its entry.
 join_site() {
     echo "{name: campus, location: {provider: onprem, region: campus}, priceClass: onPrem, slurm: {${1-}}, ${2-}}" >campus.yaml
-    read -ra JOIN < <(muster cluster join campus --slurm)
+    read -ra JOIN < <(sed -n 's/^\$ //p' "$CHECKOUT/docs/operate/slurm.md" | bash)
+    # Without --detach, the agent stays a child of the session.
     unset 'JOIN[-1]'
     JOIN+=(--members-entry "$PWD/campus.yaml" --gpu-sample-interval 2s)
     start_agent

@@ -24,13 +24,17 @@ an_expired_account_is_named() {
 }
 
 closed_partitions_are_named() {
-    scontrol update partition=gpu state=down
+    fill_site
     muster run --name closed --detach -- true
-    eventually prints 'down|no partition' muster why closed
-    scontrol delete partition=gpu 2>/dev/null || { scancel --user guest && eventually scontrol delete partition=gpu; }
-    eventually prints 'partition' kubectl get cluster campus -o 'jsonpath={.status.conditions[*].message}'
-    scontrol create partition=gpu nodes=ALL default=yes maxtime=4:00:00
+    eventually slurm_id closed >/dev/null
+    scontrol update partition=gpu state=down
+    eventually prints 'its partition is down' muster why closed
+    prints '^default/closed: Granted' muster why closed
+    scancel "$FILLER"
     muster delete job closed
+    eventually scontrol delete partition=gpu
+    eventually prints 'partition urgent is closed to the account lab' kubectl get cluster campus -o 'jsonpath={.status.conditions[*].message}'
+    scontrol create partition=gpu nodes=ALL default=yes maxtime=4:00:00
     timeout 120 muster run -- true
 }
 

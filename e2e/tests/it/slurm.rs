@@ -1,4 +1,5 @@
-//! Members on a real Slurm site: the sessions in `e2e/slurm`. The first one runs docs/recipes/slurm.md.
+//! Members on a real Slurm site: the sessions in `e2e/slurm`. They join as in docs/operate/slurm.md, and the first one
+//! runs docs/recipes/slurm.md.
 
 use std::process::Command;
 
