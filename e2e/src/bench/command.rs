@@ -128,6 +128,8 @@ enum Name {
     Checkpoint,
     /// Images on a plain machine, beside Nomad, a kubelet and containerd. Not part of `all`
     Containers,
+    /// A start on a Slurm site beside sbatch, and the agent at rest with 1,000 jobs. Not part of `all`
+    Slurm,
     /// Uploads before and during the background verification of packs
     Verify,
     /// Idle reclaim: its delay, healthy jobs that it spares, a replay of duty cycles, and the leader's CPU at 16,000 GPUs
@@ -188,6 +190,7 @@ impl Name {
             Name::Transfer => bench("transfer", transfer::measure, transfer::targets),
             Name::Checkpoint => bench("checkpoint", checkpoint::measure, checkpoint::targets),
             Name::Containers => bench("containers", super::containers::measure, super::containers::targets),
+            Name::Slurm => bench("slurm", super::slurm::measure, super::slurm::targets),
             Name::Verify => bench("verify", super::verify::measure, super::verify::targets),
             Name::Idle => bench("idle", idle::measure, idle::targets),
             Name::Scrape => bench("scrape", scrape::measure, scrape::targets),
@@ -208,6 +211,7 @@ impl Name {
                             | Name::Transfer
                             | Name::Checkpoint
                             | Name::Containers
+                            | Name::Slurm
                     )
                 });
                 all.flat_map(|name| name.benches()).collect()

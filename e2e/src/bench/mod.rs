@@ -53,6 +53,7 @@ mod restart_all;
 mod restore;
 mod scrape;
 mod serving;
+mod slurm;
 mod spot;
 mod spread;
 mod stopwatch;
