@@ -119,7 +119,8 @@ fn number(value: &Value) -> Option<u64> {
 }
 
 fn resource(item: &Value) -> Option<String> {
-    let (kind, count) = (item["type"].as_str()?, number(&item["count"])?);
+    let kind = item["type"].as_str()?;
+    let count = number(&item["count"])?;
     Some(match item["name"].as_str().unwrap_or_default() {
         "" => format!("{kind}={count}"),
         name => format!("{kind}/{name}={count}"),

@@ -148,7 +148,7 @@ fn renaming(text: &str) -> Result<(String, String), &'static str> {
     }
 }
 
-/// Says where the figures are not what the history's owner may expect.
+/// Returns notes on a history without GPUs, and on jobs that were still running.
 fn remarks(trace: &Trace) -> Vec<String> {
     let mut remarks = Vec::new();
     if trace.jobs.iter().all(|job| job.request.total.gpu_milli == 0) {

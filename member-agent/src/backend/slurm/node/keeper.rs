@@ -210,7 +210,7 @@ impl Keeper<'_> {
                 match pod.state {
                     PodState::Ended(end) => return end,
                     PodState::Running { started_at_ms } => self.status.started_at_ms = Some(started_at_ms),
-                    // Its shim was killed, and a stop ends what is left.
+                    // The pod's shim was killed. A stop ends the pod's remaining processes.
                     PodState::Unknown { .. } => self.stop(backend, 0, StopReason::Stopped).await,
                     PodState::Pending { .. } => {}
                 }

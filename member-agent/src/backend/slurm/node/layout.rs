@@ -67,7 +67,7 @@ fn address(node: &str) -> String {
     usable.map_or_else(|| node.to_owned(), |address| address.ip().to_string())
 }
 
-/// Reads `4(x2),1`.
+/// Expands Slurm's short form of task counts: `4(x2),1` means 4, 4 and 1.
 fn tasks_per_node(text: &str) -> Option<Vec<usize>> {
     let mut counts = Vec::new();
     for item in text.split(',') {

@@ -16,7 +16,8 @@ fn shown(words: &str, script: &str) -> String {
         Ok(done) => done,
         Err(failure) => return format!("{failure}\n"),
     };
-    let (spec, pod) = (&job["spec"], &job["spec"]["template"]["spec"]);
+    let spec = &job["spec"];
+    let pod = &spec["template"]["spec"];
     let container = &pod["containers"][0];
     let variables = container["env"].as_array().unwrap().iter().filter_map(|entry| {
         Some(format!("{}={}", entry["name"].as_str()?.strip_prefix("SLURM_")?, entry["value"].as_str()?))

@@ -77,7 +77,7 @@ pub(super) fn gpu_part(item: &str) -> Option<&str> {
 }
 
 impl Array {
-    /// Reads `1,3,10-20:2%4`.
+    /// Parses the value of `--array`: ids, ranges with a step, and a limit of running tasks, as in `1,3,10-20:2%4`.
     pub(super) fn parse(text: &str) -> Option<Array> {
         let (list, at_once) =
             text.split_once('%').map_or((text, None), |(list, at_once)| (list, Some(at_once)));
