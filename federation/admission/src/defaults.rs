@@ -40,6 +40,7 @@ pub fn complete(
         Base::New { uid, .. } => {
             copy_runtime(state, kind, &key.namespace, object);
             set_uid(object, *uid);
+            crate::pipeline_steps::mark_run(object);
             set_container_defaults(state, kind, &key.namespace, object);
             resume(state, kind, &key.namespace, object);
             canonicalize(&kind.resource, object);

@@ -17,6 +17,7 @@ use crate::pipeline_steps;
 pub fn complete_child(state: &State, kind: &StoredKind, namespace: &str, uid: Uid, object: &mut Value) {
     set_uid(object, uid);
     set_container_defaults(state, kind, namespace, object);
+    pipeline_steps::mark_run(object);
     pipeline_steps::complete(state, namespace, object);
     enter_queue(state, kind, namespace, object);
 }

@@ -2,17 +2,32 @@
 
 use muster_core::State;
 use muster_kubeapi::kinds::labels;
+use muster_kubeapi::manifests::surroundings;
 use muster_kubeapi::pod_security::{ENFORCE, restrict};
-use muster_model::Key;
+use muster_model::{Key, Surroundings};
 use serde_json::Value;
 
 /// Without a request, all steps of a long loop would start at once on one machine.
 const CPU_REQUEST: &str = "250m";
 
+/// Marks a new PipelineRun, so that its steps get completed pods. The steps of older runs all stay alike.
+pub fn mark_run(object: &mut Value) {
+    let can_be_annotated = matches!(object["metadata"]["annotations"], Value::Null | Value::Object(_));
+    if object["kind"] == "PipelineRun" && object["metadata"].is_object() && can_be_annotated {
+        let wish = &mut object["metadata"]["annotations"][Surroundings::ANNOTATION];
+        if wish.is_null() {
+            *wish = "true".into();
+        }
+    }
+}
+
 /// Changes nothing in any other object. The defaults of a LimitRange go first.
 pub fn complete(state: &State, namespace: &str, job: &mut Value) {
     if job["kind"] != "Job" || job["metadata"]["ownerReferences"][0]["kind"] != "PipelineRun" {
         return;
+    }
+    if surroundings::is_asked(&job["metadata"]) {
+        surroundings::complete(&mut job["spec"]["template"]);
     }
     let pod = &mut job["spec"]["template"]["spec"];
     let resources = &mut pod["containers"][0]["resources"];

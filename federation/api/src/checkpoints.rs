@@ -51,6 +51,22 @@ pub struct CheckpointOrigin {
     pub age_ms: u64,
     /// The size of the files that changed since the last checkpoint.
     pub changed_bytes: u64,
+    /// Set for the whole folder after a success. Older hubs refuse it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub final_place: Option<FinalCheckpoint>,
+    /// Set with `finalPlace`, because the job may have been deleted since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub job_uid: Option<String>,
+}
+
+/// The place of a final checkpoint among the files of its job.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct FinalCheckpoint {
+    /// The slot of the pod's outputs; empty if the job has one checkpoint.
+    pub slot: String,
+    /// The folder's path, without a leading slash.
+    pub path: String,
 }
 
 /// A member's news on a slot. Only the agents port takes it.

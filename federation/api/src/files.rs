@@ -64,6 +64,24 @@ pub struct OriginDetails {
     /// Whether the member keeps the files in its cache. Older hubs refuse it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_kept: bool,
+    /// Set if the files lie beside the pod's outputs. Older hubs refuse it, and the next one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub part: Option<PodPart>,
+    /// A phrase that names the changed files of the working folder that give way; empty if there were none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub changed: Option<String>,
+}
+
+/// Files that a pod leaves beside its outputs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum PodPart {
+    /// The log of a pod that succeeded without outputs. It gives way to other uploads.
+    Log,
+    /// The changed files of its working folder that `--keep` names. They are protected like outputs.
+    Named,
+    /// The other changed files of its working folder. They give way to other uploads.
+    Files,
 }
 
 /// An agent's count of the pods of a job whose outputs it could not store. Only the agents port takes it.
@@ -155,6 +173,10 @@ pub struct OutputList {
     pub items: Vec<PodOutput>,
     /// The outputs of earlier pods in these slots, and of earlier jobs. The newest come first.
     pub earlier: Vec<PodOutput>,
+    /// The trees beside the outputs, of all pods and jobs. Each has a `part`, and the newest come first.
+    pub extras: Vec<PodOutput>,
+    /// The final checkpoints of the newest job.
+    pub checkpoints: Vec<CheckpointItem>,
 }
 
 /// The outputs of one pod.
@@ -175,6 +197,13 @@ pub struct PodOutput {
     pub log: String,
     /// A phrase on the files that were left out, such as links that leave the folder.
     pub left_out: Option<String>,
+    /// Absent for the outputs themselves.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub part: Option<PodPart>,
+    /// A phrase that names the changed files of the working folder that give way; empty if there were none. If the pod has
+    /// no tree with the part `files`, they were dropped.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub changed: Option<String>,
 }
 
 /// The stored checkpoints of a job.
@@ -197,6 +226,9 @@ pub struct CheckpointItem {
     /// Whether a program has failed right after restoring it.
     pub is_suspect: bool,
     pub tree: StoredTree,
+    /// Set if it is the whole folder after a success.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub final_place: Option<crate::checkpoints::FinalCheckpoint>,
 }
 
 /// Records the objects below a prefix of a team's own bucket, without copying them.

@@ -123,6 +123,10 @@ pub struct AliasMove {
 pub struct RegisterRequest {
     /// The name of a tree: an uploaded folder, an imported bucket, or a pod's outputs.
     pub tree: String,
+    /// Registers this path of a pod's working folder instead. `tree` then names any tree of that pod, or its final
+    /// checkpoint. Older hubs refuse it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub path: Option<String>,
     /// At most 32, with names and values of at most 64 bytes.
     #[serde(default)]
     pub metrics: BTreeMap<String, String>,

@@ -32,6 +32,9 @@ pub struct Queue {
     /// The first 200 jobs that wait for other jobs, and are not in the queue yet.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub dependent: Vec<WaitingJob>,
+    /// The first 200 jobs on members that are out of contact. They may still run, or may wait to be placed again.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unheard: Vec<WaitingJob>,
 }
 
 /// A job that waits, with the reason.

@@ -64,6 +64,12 @@ pub enum ItemKind {
     Copy,
     Upload,
     Checkpoint,
+    /// The changed files of a pod's working folder.
+    Files,
+    /// The log of a pod that wrote no outputs.
+    Log,
+    /// Outputs of a deleted job that a member will store when there is room. Removing this lets the member delete them.
+    Awaited,
     /// A kind of a newer hub.
     #[default]
     #[serde(other)]

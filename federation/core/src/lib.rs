@@ -36,4 +36,5 @@ pub use state::costs::OpenCost;
 pub use state::dependencies::StoredOutput;
 pub use state::exposure::{Exposure, RunningDay, unsaved_work};
 pub use state::gpu_states::GpuStates;
+pub use state::results::ResultLayer;
 pub use state::{RestoreError, State};

@@ -10,6 +10,7 @@ pub(crate) mod gpu_states;
 mod models;
 mod outputs;
 mod replicas;
+pub(crate) mod results;
 mod scratch;
 mod transfers;
 mod trees;

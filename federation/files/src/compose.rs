@@ -71,7 +71,7 @@ pub async fn compose(
 }
 
 /// Entries have no time, so that equal parts give an equal tree.
-fn new_entry(name: PathBuf, content: Content) -> Entry {
+pub(crate) fn new_entry(name: PathBuf, content: Content) -> Entry {
     let mode = if content == Content::Folder { 0o755 } else { 0o644 };
     Entry { name, mode, seconds: 0, nanoseconds: 0, content }
 }
@@ -110,7 +110,8 @@ fn byte_range(manifest: &Manifest, path: &Path) -> Range<u64> {
     start..start + inside.map(Entry::bytes).sum::<u64>()
 }
 
-async fn packs_within(
+/// Returns the packs with a range of a tree's bytes. One that the range cuts is written anew.
+pub(crate) async fn packs_within(
     source: &dyn ReadPacks,
     target: &dyn WritePacks,
     all: &[Pack],

@@ -7,7 +7,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::{ContentDigest, DataUse, JobSpec, Key, Uid, mutant};
+use crate::{Added, ContentDigest, DataUse, JobSpec, Key, Uid, mutant};
 
 /// A job's links to other jobs. They are fixed at its creation, and only apply changes them afterwards.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -35,6 +35,8 @@ pub struct Dependency {
     pub input: Option<Arc<str>>,
     /// The progress of the wait.
     pub stage: DependencyStage,
+    /// The part of that job's working folder that is read instead of its outputs; `.` for all of it.
+    pub path: Added<Arc<str>>,
 }
 
 /// The end of a job that another one waits for.
@@ -80,7 +82,7 @@ pub struct InputFiles {
 }
 
 impl Chain {
-    /// The annotation with the jobs whose outputs are read: `[NAME=]job/JOB`, separated by commas.
+    /// The annotation with the jobs whose outputs are read: `[NAME=]job/JOB[:PATH]`, separated by commas.
     pub const INPUTS_ANNOTATION: &str = "muster.sh/inputs";
     /// The annotation with the expected size of the outputs.
     pub const SIZE_ANNOTATION: &str = "muster.sh/output-size";
@@ -122,7 +124,8 @@ impl Until {
 impl Dependency {
     /// Creates an open dependency without a uid.
     pub fn new(job: Key, until: Until) -> Dependency {
-        Dependency { job, uid: Uid::default(), until, input: None, stage: DependencyStage::Open }
+        let stage = DependencyStage::Open;
+        Dependency { job, uid: Uid::default(), until, input: None, stage, path: Added::default() }
     }
 
     /// Returns the awaited job as users name it, such as `job/prepare`.

@@ -5,7 +5,9 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-use crate::{Checkpoint, ContentDigest, DurationMs, Epoch, Key, Location, MemberName, TimeMs, Uid};
+use crate::{
+    Added, Checkpoint, ContentDigest, DurationMs, Epoch, FinalPlace, Key, Location, MemberName, TimeMs, Uid,
+};
 
 /// A job's settings for its checkpoint folder.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -14,11 +16,11 @@ pub struct CheckpointDir {
     pub path: Arc<str>,
     /// How long files must stay unchanged before they are stored.
     pub settle: DurationMs,
-    /// The file that a complete subfolder has.
+    /// The file that a complete save has, as a path below that save. Without it, agents recognise common formats.
     pub marker: Option<Arc<str>>,
     /// Whether the path starts at the working folder of an image, which no agent knows.
     pub depends_on_image: bool,
-    /// The job whose checkpoints this one gets at its creation.
+    /// The job whose checkpoints this one gets at its creation, and again at the end of its wait for other jobs.
     pub source: Option<CheckpointSource>,
     /// The first Job's indexes that a retry runs, such as `1,4-6`. They name its slots.
     pub original_indexes: Arc<str>,
@@ -65,6 +67,8 @@ pub struct StoredCheckpoint {
     pub failed_at: Option<TimeMs>,
     /// Whether its slot has succeeded, so that it gives way to other uploads.
     pub is_spare: bool,
+    /// Set if it is the whole folder after a success. It is then a result, and protected like outputs.
+    pub final_place: Added<Option<FinalPlace>>,
 }
 
 /// A job's measured checkpoints and lost work.

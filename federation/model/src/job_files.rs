@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::{Added, CheckpointDir, ContentDigest, setup_words};
+use crate::{Added, CheckpointDir, ContentDigest, Keep, setup_words};
 
 /// The files that travel with a job. They apply to the first container of each pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -15,6 +15,8 @@ pub struct JobFiles {
     pub outputs: Option<Outputs>,
     /// The folder that is restored before each start, and stored at each interval.
     pub checkpoint: Added<Option<CheckpointDir>>,
+    /// The changed files of the working folder that are stored at a pod's end.
+    pub keep: Added<Option<Keep>>,
 }
 
 /// How much a job depends on its outputs.
@@ -58,6 +60,14 @@ impl JobFiles {
             || self.setup.is_some()
             || self.checkpoint.is_some()
             || self.outputs == Some(Outputs::Required)
+    }
+
+    /// Whether the job would go wrong on an agent from before [`crate::level::KEPT_FILES`]. Such an agent stores no named
+    /// files, and finds no marker that has a path.
+    pub fn needs_kept_files(&self) -> bool {
+        let has_patterns = self.keep.as_ref().is_some_and(|keep| !keep.patterns.is_empty());
+        let marker = self.checkpoint.as_ref().and_then(|dir| dir.marker.as_ref());
+        has_patterns || marker.is_some_and(|marker| marker.contains('/'))
     }
 
     /// Returns the words to put before a container's command, before `$(NAME)` is expanded in it.

@@ -8,7 +8,7 @@ mod needs;
 pub use self::needs::{agent_level_of, level_of, level_of_fault};
 
 /// The highest level that this version supports. An entry that needs more stops the replica.
-pub const FEATURE_LEVEL: u32 = 54;
+pub const FEATURE_LEVEL: u32 = 58;
 
 /// Members whose clocks drift get a condition.
 pub const DRIFT_ALARMS: u32 = 1;
@@ -157,3 +157,11 @@ pub const LANGUAGE_MODELS: u32 = 52;
 pub const IMAGES: u32 = 53;
 /// Slurm sites are members, and report their queues.
 pub const SLURM: u32 = 54;
+/// Pods store the changed files of their working folder, and a final checkpoint is a result.
+pub const KEPT_FILES: u32 = 55;
+/// Members may store the outputs that they kept for a job after its deletion.
+pub const AWAITED_OUTPUTS: u32 = 56;
+/// A job that waits for others gets its source's checkpoints at the end of the wait.
+pub const LATE_RESUME: u32 = 57;
+/// A spread job stops using a Node on which its pods keep crashing.
+pub const BARRED_NODES: u32 = 58;

@@ -59,6 +59,7 @@ mod job_faults;
 mod job_files;
 mod job_rules;
 mod job_spec;
+mod kept_files;
 mod key;
 mod layer;
 pub mod level;
@@ -96,6 +97,7 @@ pub mod snapshot;
 mod spot;
 mod spread;
 mod stop;
+mod surroundings;
 mod taint;
 mod terminated;
 mod time;
@@ -184,6 +186,7 @@ pub use job_rules::{
     FailurePattern, FailureRule, JobRules, Matched, PodFailure, RuleMatch, SuccessRule, backoff,
 };
 pub use job_spec::{JobSpec, PodSet};
+pub use kept_files::{AwaitedOutputs, ExtraFiles, ExtraPart, FinalPlace, Keep, result_path};
 pub use key::{Key, Kind, kinds};
 pub use layer::{GPU_FAILED, Layer, PodFailed};
 pub use locality::Location;
@@ -194,7 +197,9 @@ pub use muster_mutant::mutant;
 #[cfg(debug_assertions)]
 pub use muster_mutant::mutants;
 pub use node_groups::{GROUP_LABEL, OpenGroups, PoolHost};
-pub use node_health::{CHECK_NAMESPACE, Evidence, JudgeNode, NodeFault, NodeHealth, NodeRecord, NodeRuling};
+pub use node_health::{
+    CHECK_NAMESPACE, Evidence, JobCrashes, JudgeNode, NodeFault, NodeHealth, NodeRecord, NodeRuling,
+};
 pub use node_labels::{NodeLabel, NodeLabels};
 pub use nodes::{NodeFree, NodeRun, NodeShape, Nodes, NodesDiff, PodClaim, PodRoom};
 pub use notifier::{Notified, Notifier, NotifierFormat, NotifierSpec, NotifierTopic};
@@ -229,6 +234,7 @@ pub use site_queue::{SitePartition, SiteQueue};
 pub use spot::{Interruptions, Notice, Notices};
 pub use spread::{MemberShares, Retry, Spread};
 pub use stop::{RuleScope, StopCause, StopEffects, StopReason};
+pub use surroundings::Surroundings;
 pub use taint::{Taint, TaintEffect, Toleration};
 pub use time::{DurationMs, TimeMs};
 pub use transfer::{

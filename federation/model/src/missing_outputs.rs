@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use crate::{Epoch, Inputs, Key, MemberName, TimeMs, Uid};
+use crate::{Added, DurationMs, Epoch, Inputs, Key, MemberName, TimeMs, Uid};
 
 /// One agent's count of the pods of a job whose outputs it could not store.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -20,6 +20,8 @@ pub struct Unstored {
     pub lost: u32,
     /// A sentence on one of the pods, with the cause and the place of its files.
     pub message: Arc<str>,
+    /// How long the member may still store them after the job's deletion; zero below [`crate::level::AWAITED_OUTPUTS`].
+    pub retention: Added<DurationMs>,
 }
 
 /// A job's record of the outputs that one agent could not store.

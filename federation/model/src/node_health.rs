@@ -52,6 +52,19 @@ pub struct NodeRecord {
     pub check_due: Option<TimeMs>,
     /// When it last passed a health check.
     pub passed: Option<TimeMs>,
+    /// The last spread jobs whose pods have crashed here, and have not succeeded here since.
+    pub crashes: crate::Added<Vec<JobCrashes>>,
+}
+
+/// The crashes of one job's pods on one Node.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct JobCrashes {
+    /// The job.
+    pub job: Uid,
+    /// The number of crashes.
+    pub count: u32,
+    /// Whether the job has stopped using the Node.
+    pub is_barred: bool,
 }
 
 /// One piece of evidence against a Node.
@@ -155,6 +168,21 @@ impl NodeHealth {
         self.present().filter(|(_, record)| record.failed_jobs.contains(&job)).map(|(node, _)| node).collect()
     }
 
+    /// Returns the jobs that have stopped using a Node, each with that Node's position.
+    pub fn bars(&self) -> impl Iterator<Item = (Uid, u32)> {
+        self.present().flat_map(|(node, record)| {
+            record.crashes.iter().filter(|crashes| crashes.is_barred).map(move |crashes| (crashes.job, node))
+        })
+    }
+
+    /// Returns the positions of the Nodes that a job has stopped using.
+    pub fn barred_to(&self, job: Uid) -> BTreeSet<u32> {
+        if mutant!(jobs_return_to_barred_nodes) {
+            return BTreeSet::new();
+        }
+        self.bars().filter(|(barred, _)| *barred == job).map(|(_, node)| node).collect()
+    }
+
     /// Whether a failed check may close one more of `nodes` Nodes. A broken check fails on all of them.
     pub fn check_may_close(&self, nodes: usize) -> bool {
         let closed = self.present().filter(|(_, record)| record.is_closed_by(Evidence::Check)).count();
@@ -254,6 +282,21 @@ impl NodeRecord {
         }
     }
 
+    /// Returns the number of a job's crashes here.
+    pub fn crashes_of(&self, job: Uid) -> u32 {
+        self.crashes.iter().find(|crashes| crashes.job == job).map_or(0, |crashes| crashes.count)
+    }
+
+    /// Counts one more crash of a job, and returns its entry.
+    pub fn add_crash(&mut self, job: Uid) -> &mut JobCrashes {
+        let known = self.crashes.iter().position(|crashes| crashes.job == job);
+        let before = known.map(|position| self.crashes.remove(position));
+        let mut crashes = before.unwrap_or(JobCrashes { job, count: 0, is_barred: false });
+        crashes.count = crashes.count.saturating_add(1);
+        push_bounded(&mut self.crashes, crashes, FAILED_JOBS_MAX);
+        self.crashes.last_mut().expect("one was just added")
+    }
+
     /// Returns the Job whose result settles the check that is due. A newer signal changes it, and so outdates a running check.
     pub fn check_job(&self, member: &MemberName) -> Option<Key> {
         let member: String =
@@ -277,7 +320,8 @@ impl NodeRecord {
     }
 
     fn is_blank(&self) -> bool {
-        self.faults.is_empty() && self.failed_jobs.is_empty() && self.quarantine.is_none()
+        let has_jobs = !self.failed_jobs.is_empty() || self.crashes.is_set();
+        self.faults.is_empty() && !has_jobs && self.quarantine.is_none()
     }
 }
 

@@ -3,6 +3,13 @@
 use crate::JobSpec;
 
 impl JobSpec {
+    /// Returns the number that a pod shares with those that replace it. Completions without an index cannot tell whose
+    /// work they continue, and neither can serving replicas.
+    pub fn work_of(&self, index: Option<u32>) -> Option<u32> {
+        let is_known = (index.is_some() || self.has_one_pod()) && self.rules.serving.is_none();
+        is_known.then(|| index.unwrap_or(0))
+    }
+
     /// Whether the pods have a folder for outputs.
     pub fn has_outputs(&self) -> bool {
         self.rules.files.as_ref().is_some_and(|files| files.outputs.is_some())

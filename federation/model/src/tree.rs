@@ -42,6 +42,10 @@ pub enum TreePurpose {
     Output(Output),
     /// A job's checkpoint folder at one moment.
     Checkpoint(crate::StoredCheckpoint),
+    /// A pod's log alone, or files of its working folder.
+    Extra(crate::ExtraFiles),
+    /// No files, but a member's right to store those of a deleted job.
+    Awaited(crate::AwaitedOutputs),
 }
 
 /// A prefix in a team's own bucket.
@@ -102,6 +106,9 @@ pub struct OutputDetails {
     pub left_out: Arc<str>,
     /// Whether the member keeps the files in its cache, for a job that reads them.
     pub is_kept: crate::Added<bool>,
+    /// A phrase that names the changed files of the working folder that give way; empty if there were none, and `None` if
+    /// the agent did not look. It outlasts those files, so that their loss can be told.
+    pub changed: crate::Added<Option<Arc<str>>>,
 }
 
 /// A change to the trees.
@@ -132,6 +139,8 @@ pub struct Gathered {
     pub root: Option<ContentDigest>,
     /// The reason of a failure.
     pub failure: Arc<str>,
+    /// The [`crate::Dependency::path`] for which they were joined.
+    pub path: crate::Added<Arc<str>>,
 }
 
 /// The start of an upload.
@@ -189,7 +198,7 @@ impl Tree {
 
     /// Whether this is the lease of an upload.
     pub fn is_upload(&self) -> bool {
-        self.root.is_none()
+        self.root.is_none() && !matches!(self.purpose, TreePurpose::Awaited(_))
     }
 }
 
@@ -201,7 +210,26 @@ impl TreePurpose {
             TreePurpose::Relay(relay) => Key::tree(namespace, relay.digest),
             TreePurpose::Output(output) => output.key(namespace),
             TreePurpose::Checkpoint(checkpoint) => checkpoint.writer.key(root),
+            TreePurpose::Extra(extra) => extra.key(namespace),
+            TreePurpose::Awaited(awaited) => {
+                crate::AwaitedOutputs::key(&awaited.job, &awaited.job_uid.to_string(), &awaited.member)
+            }
         }
+    }
+
+    /// Returns the pod that wrote the files, if they are its outputs or lie beside them.
+    pub fn pod(&self) -> Option<&Output> {
+        match self {
+            TreePurpose::Output(output) | TreePurpose::Extra(crate::ExtraFiles { output, .. }) => {
+                Some(output)
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether the files give way to all other uploads.
+    pub fn is_optional(&self) -> bool {
+        matches!(self, TreePurpose::Extra(extra) if extra.is_optional())
     }
 }
 

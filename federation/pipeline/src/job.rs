@@ -1,6 +1,6 @@
 //! Builds the Job of a step.
 
-use muster_model::{Chain, HANG_ANNOTATION, JobFiles};
+use muster_model::{Chain, HANG_ANNOTATION, JobFiles, Surroundings};
 use serde_json::{Map, Value, json};
 
 use crate::command::Command;
@@ -81,6 +81,9 @@ impl Run {
     ) -> Value {
         let hints = self.hints.get(&without_indexes(&step.path)).unwrap_or(&Value::Null);
         all.insert(STEP_ANNOTATION.to_owned(), step.path.as_str().into());
+        if let Some(wish) = self.metadata["annotations"].get(Surroundings::ANNOTATION) {
+            all.insert(Surroundings::ANNOTATION.to_owned(), wish.clone());
+        }
         let outputs = if step.declares_outputs() { "true" } else { "if-supported" };
         all.insert(JobFiles::OUTPUTS_ANNOTATION.to_owned(), outputs.into());
         if command.runs_pip {

@@ -158,7 +158,7 @@ impl Usage {
 
     /// Returns the bytes that count towards the quota of a measured namespace.
     pub fn used_bytes(&self, state: &State, namespace: &str, offered: &BTreeMap<Key, PackSizes>) -> u64 {
-        self.tally(state, namespace, offered).used_bytes()
+        self.tally(state, namespace, offered, true).used_bytes()
     }
 
     /// Returns the size of the packs that no other tree has. The removal of the tree frees that much.
@@ -180,9 +180,11 @@ impl Usage {
         arrival: &Arrival<'_>,
         spare: &[Key],
     ) -> Result<Vec<Key>, Shortage> {
+        // Files that give way are refused at their next offer instead.
+        let counts_optional = state.tree(arrival.upload).is_some_and(|lease| lease.purpose.is_optional());
         let mut tallies = BTreeMap::new();
         for namespace in limits.namespaces_to_measure(state, arrival.upload) {
-            let tally = self.tally(state, &namespace, arrival.offered);
+            let tally = self.tally(state, &namespace, arrival.offered, counts_optional);
             tallies.insert(namespace, tally);
         }
         let Some(own) = tallies.get_mut(&arrival.upload.namespace) else { return Ok(Vec::new()) };
@@ -213,11 +215,21 @@ impl Usage {
         Ok(removals)
     }
 
-    fn tally(&self, state: &State, namespace: &str, offered: &BTreeMap<Key, PackSizes>) -> Tally {
+    /// `counts_optional` tells whether open uploads that give way count too.
+    fn tally(
+        &self,
+        state: &State,
+        namespace: &str,
+        offered: &BTreeMap<Key, PackSizes>,
+        counts_optional: bool,
+    ) -> Tally {
         let empty = Account::default();
         let account = self.accounts.get(namespace).unwrap_or(&empty);
         let mut tally = Tally { bytes: account.bytes, ..Tally::default() };
-        for (key, _) in trees(state, Some(namespace)) {
+        for (key, tree) in trees(state, Some(namespace)) {
+            if tree.is_upload() && tree.purpose.is_optional() && !counts_optional {
+                continue;
+            }
             tally.trees += 1;
             for (digest, bytes) in offered.get(key).into_iter().flatten() {
                 let is_first_offer = tally.offered.insert(*digest);

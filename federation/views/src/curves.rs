@@ -1,12 +1,13 @@
 //! Lists the pods that may have curves, and joins their series in one answer.
 
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
 use muster_api::curves::{JobCurves, PodCurves, Selection};
 use muster_core::State;
 use muster_kubeapi::kinds::render;
 use muster_kubeapi::manifests::indexes::Indexes;
-use muster_model::{ContentDigest, Epoch, Key, MemberName, Uid};
+use muster_model::{ContentDigest, Epoch, ExtraPart, JobSpec, Key, MemberName, TreePurpose, Uid};
 use muster_proto::federation::{PodMirror, PodPhase};
 
 const PODS_MAX: usize = 100;
@@ -23,8 +24,8 @@ pub struct Origin {
 }
 
 pub enum Place {
-    /// The root of its stored outputs.
-    Stored(ContentDigest),
+    /// The roots of its stored outputs and kept files. The last pod of a slot also has that slot's checkpoint.
+    Stored(Vec<ContentDigest>),
     /// Its position among the job's mirrors.
     Running(usize),
 }
@@ -71,13 +72,52 @@ pub fn origins(state: &State, job: &Key, uid: Uid, mirrors: &[(&MemberName, &Pod
     }
     // Shorter slots come first, so that indexes are in numerical order.
     origins.sort_by_cached_key(|origin| (origin.pod.line.len(), origin.pod.line.clone(), origin.age));
+    add_checkpoints(state, job, spec.map(|spec| &**spec), &mut origins);
+    origins.retain(|origin| !matches!(&origin.place, Place::Stored(roots) if roots.is_empty()));
     origins
 }
 
+/// Gives the newest checkpoint of each slot to its last pod. If that pod runs, its own folder has the same files.
+fn add_checkpoints(state: &State, job: &Key, spec: Option<&JobSpec>, origins: &mut [Origin]) {
+    let mut checkpoints = state.checkpoints_of(job);
+    checkpoints.sort_by_key(|(_, checkpoint)| (checkpoint.writer.slot, Reverse(checkpoint.order())));
+    checkpoints.dedup_by_key(|(_, checkpoint)| checkpoint.writer.slot);
+    for (object, checkpoint) in checkpoints {
+        let slot_of = |origin: &Origin| {
+            let index = origin.pod.line.parse().ok();
+            spec.map_or(index.unwrap_or(0), |spec| spec.checkpoint_slot(index))
+        };
+        // The pods of a gang share one checkpoint, which the first rank's line shows.
+        let first = origins.iter().find(|origin| slot_of(origin) == checkpoint.writer.slot);
+        let line = first.map(|origin| origin.pod.line.clone());
+        let last = origins.iter_mut().rfind(|origin| Some(&origin.pod.line) == line.as_ref());
+        if let Some(Origin { place: Place::Stored(roots), .. }) = last {
+            roots.extend(object.tree().and_then(|tree| tree.root));
+        }
+    }
+}
+
+/// Joins the series of a pod's trees.
+pub fn joined(selections: Vec<Selection>) -> Selection {
+    let mut all = Selection::default();
+    for selection in selections {
+        all.tags.extend(selection.tags);
+        all.series.extend(selection.series);
+        all.warnings.extend(selection.warnings);
+        all.is_partial |= selection.is_partial;
+    }
+    all
+}
+
 fn stored(state: &State, job: &Key, uid: Uid) -> Vec<Origin> {
-    let mut origins = Vec::new();
-    for (object, output) in state.outputs_of(job).filter(|(_, output)| output.job_uid == uid) {
-        let Some(root) = object.tree().and_then(|tree| tree.root) else { continue };
+    let mut pods = BTreeMap::new();
+    for tree in state.trees_of(job).filter_map(|object| object.tree()) {
+        let Some(output) = tree.purpose.pod().filter(|output| output.job_uid == uid) else { continue };
+        let (_, roots) = pods.entry((&output.slot, output.order())).or_insert((output, Vec::new()));
+        let is_log = matches!(&tree.purpose, TreePurpose::Extra(extra) if extra.part == ExtraPart::Log);
+        roots.extend(tree.root.filter(|_| !is_log));
+    }
+    let origins = pods.into_values().map(|(output, roots)| {
         let pod = PodCurves {
             line: output.slot.to_string(),
             pod: output.pod.to_string(),
@@ -85,9 +125,9 @@ fn stored(state: &State, job: &Key, uid: Uid) -> Vec<Origin> {
             is_interrupted: output.exit_code != Some(0),
             ..PodCurves::default()
         };
-        origins.push(Origin { pod, place: Place::Stored(root), age: output.order() });
-    }
-    origins
+        Origin { pod, place: Place::Stored(roots), age: output.order() }
+    });
+    origins.collect()
 }
 
 impl Page {

@@ -235,6 +235,26 @@ pub fn dependent(
     jobs.filter(is_listed).take(UNORDERED_MAX).collect()
 }
 
+/// Jobs on members that are out of contact.
+pub fn unheard(
+    state: &State,
+    visible: &Visibility,
+    queue: Option<&str>,
+    viewer: &Viewer,
+    now: TimeMs,
+) -> Vec<WaitingJob> {
+    let is_unheard = |object: &Object| {
+        state.main_attempt(object).is_some_and(|attempt| state.silence_of(attempt).is_some())
+    };
+    let placed = state.placed_jobs(|object| is_unheard(object) && visible.shows(&object.key));
+    let jobs = placed.into_iter().filter_map(|object| {
+        Some(shown_job(state, object, None, &crate::silence::about_job(state, object, now)?, viewer))
+    });
+    let is_listed =
+        |job: &WaitingJob| queue.is_none() || job.queue.as_ref().map(|own| &*own.cluster_queue) == queue;
+    jobs.filter(is_listed).take(UNORDERED_MAX).collect()
+}
+
 pub fn shown_job(
     state: &State,
     object: &Object,

@@ -1,8 +1,8 @@
 //! Checkpoint folders, their trees, and the hub's record of them.
 
 use muster_model::{
-    CheckpointDir, CheckpointProblem, CheckpointRecord, CheckpointSource, CheckpointWriter, LostWork,
-    MeasuredCheckpoint, ReportCheckpoints, SavedProgress, SlotEnd, StoredCheckpoint,
+    CheckpointDir, CheckpointProblem, CheckpointRecord, CheckpointSource, CheckpointWriter, FinalPlace,
+    LostWork, MeasuredCheckpoint, ReportCheckpoints, SavedProgress, SlotEnd, StoredCheckpoint,
 };
 
 durable_enums! {
@@ -33,7 +33,9 @@ durable_structs! {
         changed_bytes: changed_bytes,
         failed_at: failed_at_ms,
         is_spare: is_spare,
+        final_place: final_place added,
     }
+    FinalPlace => FinalPlace { slot: slot, path: path }
     CheckpointRecord => CheckpointRecord { last: last, problem: problem, losses: losses }
     MeasuredCheckpoint => MeasuredCheckpoint {
         written: written_ms,

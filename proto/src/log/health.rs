@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use muster_model::{
-    AttemptFaults, CudaVersion, Driver, Evidence, FaultCounts, Hang, Hardware, ImageKey, JobFaults,
-    JudgeNode, NodeFault, NodeHealth, NodeName, NodeRecord, NodeRuling, NodeSignal, PodFault, PodFaultKind,
-    RankState, SitePartition, SiteQueue,
+    AttemptFaults, CudaVersion, Driver, Evidence, FaultCounts, Hang, Hardware, ImageKey, JobCrashes,
+    JobFaults, JudgeNode, NodeFault, NodeHealth, NodeName, NodeRecord, NodeRuling, NodeSignal, PodFault,
+    PodFaultKind, RankState, SitePartition, SiteQueue,
 };
 
 use super::durable::{Durable, value};
@@ -30,7 +30,9 @@ durable_structs! {
         in_a_row: in_a_row,
         check_due: check_due_ms,
         passed: passed_ms,
+        crashes: crashes added,
     }
+    JobCrashes => JobCrashes { job: job, count: count, is_barred: is_barred }
     NodeFault => NodeFault { at: at_ms, kind: kind, message: message, job: job }
     JudgeNode => JudgeNode { member: member, node: node, ruling: ruling, reason: reason, principal: principal }
     Hardware => Hardware { driver: driver, signals: signals, images: images added, queue: queue added }

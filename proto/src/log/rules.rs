@@ -26,7 +26,14 @@ durable_structs! {
     GangSizes => GangSizes { min: min, max: max }
     SuccessRule => SuccessRule { indexes: indexes, count: count }
     Chain => Chain { after: after, inputs: inputs, output_bytes: output_bytes, readers: readers }
-    Dependency => Dependency { job: job required, uid: uid, until: until, input: input, stage: stage }
+    Dependency => Dependency {
+        job: job required,
+        uid: uid,
+        until: until,
+        input: input,
+        stage: stage,
+        path: path added,
+    }
     JobInput => JobInput { name: name, data: data required, files: files }
     InputFiles => InputFiles { tree: tree, bytes: bytes }
 }

@@ -1,8 +1,9 @@
 //! The file store's uploads and trees, and the files of jobs.
 
 use muster_model::{
-    BucketSource, CommitUpload, Gathered, JobFiles, MissingOutputs, OpenUpload, Output, OutputDetails,
-    Outputs, Relay, RemoveTree, ReportUnstored, Tree, TreeCommand, TreePurpose, Unstored,
+    AwaitedOutputs, BucketSource, CommitUpload, ExtraFiles, ExtraPart, Gathered, JobFiles, Keep,
+    MissingOutputs, OpenUpload, Output, OutputDetails, Outputs, Relay, RemoveTree, ReportUnstored, Tree,
+    TreeCommand, TreePurpose, Unstored,
 };
 
 use super::FieldError;
@@ -11,6 +12,7 @@ use super::pb::{self, tree_command, tree_purpose};
 
 durable_enums! {
     Outputs { Required, IfSupported }
+    ExtraPart { Log, Named, Files }
 }
 
 durable_structs! {
@@ -35,9 +37,25 @@ durable_structs! {
         inputs: inputs,
         details: details,
     }
-    OutputDetails => OutputDetails { name: name, serial: serial, log: log, left_out: left_out, is_kept: is_kept }
-    Gathered => Gathered { job_uid: job_uid, root: root, failure: failure }
-    Unstored => Unstored { member: member, folder: folder, kept: kept, lost: lost, message: message }
+    OutputDetails => OutputDetails {
+        name: name,
+        serial: serial,
+        log: log,
+        left_out: left_out,
+        is_kept: is_kept,
+        changed: changed added,
+    }
+    ExtraFiles => ExtraFiles { output: output required, part: part }
+    AwaitedOutputs => AwaitedOutputs { job: job required, job_uid: job_uid, member: member, epoch: epoch }
+    Gathered => Gathered { job_uid: job_uid, root: root, failure: failure, path: path added }
+    Unstored => Unstored {
+        member: member,
+        folder: folder,
+        kept: kept,
+        lost: lost,
+        message: message,
+        retention: retention_ms added,
+    }
     MissingOutputs => MissingOutputs {
         unstored: unstored required,
         since: since_ms,
@@ -61,7 +79,14 @@ durable_structs! {
     }
     CommitUpload => CommitUpload { upload: upload required, root: root, bytes: bytes }
     RemoveTree => RemoveTree { tree: tree required, principal: principal }
-    JobFiles => JobFiles { workdir: workdir, setup: setup, outputs: outputs, checkpoint: checkpoint added }
+    JobFiles => JobFiles {
+        workdir: workdir,
+        setup: setup,
+        outputs: outputs,
+        checkpoint: checkpoint added,
+        keep: keep added,
+    }
+    Keep => Keep { has_files: has_files, patterns: patterns }
 }
 
 impl Durable for TreePurpose {
@@ -74,6 +99,8 @@ impl Durable for TreePurpose {
             TreePurpose::Relay(one) => tree_purpose::Purpose::Relay(one.form()),
             TreePurpose::Output(one) => tree_purpose::Purpose::Output(one.form()),
             TreePurpose::Checkpoint(one) => tree_purpose::Purpose::Checkpoint(one.form()),
+            TreePurpose::Extra(one) => tree_purpose::Purpose::Extra(one.form()),
+            TreePurpose::Awaited(one) => tree_purpose::Purpose::Awaited(one.form()),
         };
         pb::TreePurpose { purpose: Some(purpose) }
     }
@@ -84,6 +111,8 @@ impl Durable for TreePurpose {
             tree_purpose::Purpose::Bucket(one) => TreePurpose::Bucket(value("bucket", one)?),
             tree_purpose::Purpose::Relay(one) => TreePurpose::Relay(value("relay", one)?),
             tree_purpose::Purpose::Output(one) => TreePurpose::Output(value("output", one)?),
+            tree_purpose::Purpose::Extra(one) => TreePurpose::Extra(value("extra", one)?),
+            tree_purpose::Purpose::Awaited(one) => TreePurpose::Awaited(value("awaited", one)?),
             tree_purpose::Purpose::Checkpoint(one) => TreePurpose::Checkpoint(value("checkpoint", one)?),
         })
     }

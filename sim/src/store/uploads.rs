@@ -197,7 +197,7 @@ impl World {
             }
         }
         let arrival = Arrival { upload, replaces: None, offered: &self.offered };
-        let spare = spare_trees(&self.state, &BTreeSet::new());
+        let spare = spare_trees(&self.state, &BTreeSet::new(), &muster_model::TreePurpose::Folder);
         let Ok(removals) = self.usage.make_room(&self.state, LIMITS, &arrival, &spare) else {
             self.seen.insert("an upload is refused");
             return Err(Failed);

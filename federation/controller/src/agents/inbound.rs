@@ -203,7 +203,9 @@ impl Session {
         }
         let job = state.get(&note.job)?;
         let message = note.message.chars().take(Unstored::MESSAGE_CHARS_MAX).collect::<String>().into();
-        let mut unstored = Unstored { member: member.clone(), folder: None, kept: 1, lost: 0, message };
+        let retention = muster_model::Added::default();
+        let mut unstored =
+            Unstored { member: member.clone(), folder: None, kept: 1, lost: 0, message, retention };
         let mut earlier = job.job()?.missing_outputs.iter().map(|record| &record.unstored);
         if let Some(earlier) = earlier.find(|earlier| earlier.is_of_same_agent(&unstored)) {
             unstored.kept = earlier.pods().saturating_add(1);

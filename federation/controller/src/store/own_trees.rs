@@ -2,10 +2,14 @@
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
+use std::path::Path;
+
+use muster_core::ResultLayer;
 use muster_files::{
     BucketObject, Composed, Error, Pack, PackKey, Part, ReadPacks, WritePacks, compose, packs_of,
     store_listing,
 };
+use muster_files::{Layer, overlay};
 use muster_model::{
     Answer, BucketSource, Command, CommitUpload, ContentDigest, DurationMs, Key, OpenUpload, Principal,
     RemoveTree, Tree, TreeCommand, TreePurpose,
@@ -110,6 +114,24 @@ impl Uploads {
         let composed = Box::pin(compose(&packs, &packs, parts)).await?;
         Box::pin(self.store_tree(packs, composed.root, TreePurpose::Folder, keep)).await?;
         Ok(composed)
+    }
+
+    /// Joins the layers of a job's results in one tree. With `has_slots`, each pod gets a folder.
+    pub async fn join_results(
+        &self,
+        namespace: &str,
+        layers: &[ResultLayer],
+        has_slots: bool,
+        keep: DurationMs,
+    ) -> Result<Composed, Error> {
+        let placed = layers.iter().map(|layer| {
+            let folder = Path::new(if has_slots { &*layer.slot } else { "" });
+            Layer { root: layer.root, from: layer.from.clone(), to: folder.join(&layer.to) }
+        });
+        let packs = self.store.packs_in(namespace);
+        let joined = Box::pin(overlay(&packs, &packs, &Vec::from_iter(placed))).await?;
+        Box::pin(self.store_tree(packs, joined.root, TreePurpose::Folder, keep)).await?;
+        Ok(joined)
     }
 
     /// Stores the listing of a bucket, and returns its root.

@@ -87,7 +87,8 @@ impl Room {
         if faults.any(|fault| fault.spec.kind == FaultKind::FullDisk) {
             return full;
         }
-        let spare = spare_trees(&state, &template_folders(&state));
+        let Some(lease) = state.tree(upload) else { return full };
+        let spare = spare_trees(&state, &template_folders(&state), &lease.purpose);
         let Some(oldest) = spare.into_iter().find(|tree| tree.namespace == upload.namespace) else {
             return full;
         };
@@ -113,14 +114,14 @@ impl Room {
             self.read_lists(&mut books.usage, &state, &namespace).await?;
         }
         // Only the name of outputs is known before the commit. It does not depend on their root.
-        let is_output = matches!(purpose, TreePurpose::Output(_));
-        let replaced = is_output.then(|| purpose.key(&upload.namespace, ContentDigest([0; 32])));
+        let replaced =
+            purpose.pod().is_some().then(|| purpose.key(&upload.namespace, ContentDigest([0; 32])));
         let arrival = Arrival { upload, replaces: replaced.as_ref(), offered: &books.offered };
         // Finding the spare trees reads all templates, which is worth it only if room is short.
         if books.usage.make_room(&state, limits, &arrival, &[]).is_ok() {
             return Ok(());
         }
-        let spare = spare_trees(&state, &template_folders(&state));
+        let spare = spare_trees(&state, &template_folders(&state), purpose);
         for tree in books.usage.make_room(&state, limits, &arrival, &spare).map_err(refusal)? {
             self.remove(tree).await?;
         }

@@ -1,4 +1,4 @@
-//! Joins the outputs of a job's pods into one tree, with a folder for each slot, once another job waits to read them.
+//! Joins the outputs or the working folders of a job's pods into one tree, with a folder for each slot, once another job waits to read them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,14 +17,15 @@ pub async fn gather_outputs(hub: Hub, uploads: Arc<Uploads>) {
     loop {
         tokio::time::sleep(PAUSE).await;
         let mut wanted: Vec<Dependency> = hub.stale().gatherings().cloned().collect();
-        wanted.sort_by_key(|dependency| dependency.uid);
-        wanted.dedup_by_key(|dependency| dependency.uid);
+        wanted.sort_by_key(|dependency| (dependency.uid, dependency.path.clone()));
+        wanted.dedup_by_key(|dependency| (dependency.uid, dependency.path.clone()));
         for dependency in wanted {
             let job_uid = dependency.uid;
+            let path = dependency.path.clone();
             let gathered = match Box::pin(gather(&hub, &uploads, &dependency)).await {
-                Ok(root) => Gathered { job_uid, root: Some(root), failure: "".into() },
+                Ok(root) => Gathered { job_uid, root: Some(root), failure: "".into(), path },
                 Err(error) if is_temporary(&error) => continue,
-                Err(error) => Gathered { job_uid, root: None, failure: error.to_string().into() },
+                Err(error) => Gathered { job_uid, root: None, failure: error.to_string().into(), path },
             };
             if let Err(error) = hub.propose(Command::Tree(Box::new(TreeCommand::Gathered(gathered)))).await {
                 tracing::warn!(%error, job = %dependency.job, "joined outputs were not recorded; trying again");
@@ -34,11 +35,21 @@ pub async fn gather_outputs(hub: Hub, uploads: Arc<Uploads>) {
 }
 
 async fn gather(hub: &Hub, uploads: &Uploads, dependency: &Dependency) -> Result<ContentDigest, Error> {
+    let Dependency { job, uid, path, .. } = dependency;
+    let state = hub.stale();
+    let keep = uploads.store.config.retention(true);
+    let outputs = state.final_outputs(job, *uid);
+    if outputs.is_empty() || path.is_set() {
+        let layers =
+            state.result_layers(job, *uid, path).map_err(|phrase| Error::invalid(format!("it {phrase}")))?;
+        let has_slots =
+            state.load(job).is_some_and(|object| object.job().is_some_and(|job| !job.spec.has_one_pod()));
+        return Ok(uploads.join_results(&job.namespace, &layers, has_slots, keep).await?.root);
+    }
     let mut parts = Vec::new();
-    for stored in hub.stale().final_outputs(&dependency.job, dependency.uid) {
+    for stored in outputs {
         let origin = PartOrigin::Tree { root: stored.root, path: "".into() };
         parts.push(Part { name: (*stored.output.slot).into(), origin });
     }
-    let keep = uploads.store.config.retention(true);
-    Ok(uploads.compose(&dependency.job.namespace, parts, keep).await?.root)
+    Ok(uploads.compose(&job.namespace, parts, keep).await?.root)
 }

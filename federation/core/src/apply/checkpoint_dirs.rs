@@ -5,14 +5,12 @@ use std::sync::Arc;
 
 use muster_model::{
     Answer, Attempt, AttemptOutcome, CheckpointProblem, CheckpointRecord, CheckpointWriter, DurationMs,
-    EventSeverity, IndexSet, Key, LostWork, MeasuredCheckpoint, Object, Rejection, ReportCheckpoints,
-    SlotEnd, Status, StoredCheckpoint, TimeMs, Tree, TreePurpose,
+    EventSeverity, Key, LostWork, MeasuredCheckpoint, Object, Rejection, ReportCheckpoints, SlotEnd,
+    StoredCheckpoint, TimeMs, Tree, TreePurpose, mutant,
 };
 
 use super::Step;
 use super::runs::Ending;
-
-const RESUME_FIELD: &str = "metadata.annotations[muster.sh/resume-from]";
 
 impl Step<'_> {
     /// Prepares the commit of a checkpoint: leaves one other in its slot, and records its figures.
@@ -23,6 +21,10 @@ impl Step<'_> {
         }
         let gap = self.advance(&new.writer, new.written, false);
         let last = MeasuredCheckpoint { took: self.time.since(new.began), gap, ..figures(tree, new) };
+        // A late checkpoint may belong to a deleted job, whose name another one has taken.
+        if self.state.get(&new.writer.job).is_none_or(|job| job.meta.uid != new.writer.job_uid) {
+            return;
+        }
         self.change_record(&new.writer.job, |record| {
             record.last = Some(last);
             record.problem.take_if(|problem| problem.slot == new.writer.slot);
@@ -80,51 +82,6 @@ impl Step<'_> {
         self.record_loss(&holder.job_key(), LostWork { at, member, lost: at.since(saved_until) });
     }
 
-    /// Refuses a new job that was told to resume, but would start a slot from zero.
-    pub(super) fn check_checkpoint_source(&self, new: &Object) -> Result<(), Rejection> {
-        let Some(job) = new.job() else { return Ok(()) };
-        let source = job.spec.checkpoint_dir().and_then(|dir| dir.source.as_ref());
-        let Some(source) = source.filter(|source| !source.is_optional) else { return Ok(()) };
-        let mut covered = IndexSet::default();
-        for (_, checkpoint) in self.checkpoints_of_source(new).unwrap_or_default() {
-            covered.insert(checkpoint.writer.slot);
-        }
-        let Some(missing) = job.spec.checkpoint_slots().without(&covered).iter().next() else {
-            return Ok(());
-        };
-        let index = if covered.is_empty() { String::new() } else { format!(" for index {missing}") };
-        let reason =
-            format!("job {} has no checkpoint{index}; `muster store` lists the stored ones", source.name);
-        Err(Rejection::Invalid { field: RESUME_FIELD, reason: reason.into() })
-    }
-
-    /// Gives a new job the checkpoints of its source. The trees share their packs, and outlive the source's.
-    pub(super) fn inherit_checkpoints(&mut self, new: &mut Object) {
-        let Some(found) = self.checkpoints_of_source(new) else { return };
-        let trees: Vec<Tree> = found.iter().filter_map(|(object, _)| object.tree().cloned()).collect();
-        let Status::Job(job) = &mut new.status else { return };
-        for tree in trees {
-            let (TreePurpose::Checkpoint(old), Some(root)) = (&tree.purpose, tree.root) else { continue };
-            let record = Arc::make_mut(job.checkpoints.get_or_insert_default());
-            record.last.get_or_insert_with(|| figures(&tree, old));
-            let writer =
-                CheckpointWriter { job: new.key.clone(), job_uid: new.meta.uid, ..old.writer.clone() };
-            let key = writer.key(root);
-            let purpose =
-                TreePurpose::Checkpoint(StoredCheckpoint { writer, is_spare: false, ..old.clone() });
-            self.store_tree(key, Tree { purpose, expires: self.time.plus(tree.keep), ..tree });
-        }
-    }
-
-    fn checkpoints_of_source(&self, new: &Object) -> Option<Vec<(&Object, &StoredCheckpoint)>> {
-        let spec = &new.job()?.spec;
-        let source = spec.checkpoint_dir()?.source.as_ref()?;
-        let slots = spec.checkpoint_slots();
-        let mut found = self.state.checkpoints_of(&Key::new(&source.kind, &new.key.namespace, &source.name));
-        found.retain(|(_, checkpoint)| slots.contains(checkpoint.writer.slot));
-        Some(found)
-    }
-
     /// Moves the progress of the writer's attempt up to a time, and returns the run time in between.
     fn advance(&mut self, writer: &CheckpointWriter, to: TimeMs, is_lost: bool) -> DurationMs {
         let Some(holder) = self.state.holder_of_writer(writer).cloned() else { return DurationMs(0) };
@@ -156,7 +113,7 @@ impl Step<'_> {
         self.change_job(&object, |job| change(Arc::make_mut(job.checkpoints.get_or_insert_default())));
     }
 
-    /// Lets the checkpoints of a slot that has succeeded give way to its outputs.
+    /// Lets the checkpoints of a slot that has succeeded give way to other uploads, unless one is final.
     fn free_slot(&mut self, writer: &CheckpointWriter) {
         self.change_record(&writer.job, |record| {
             record.problem.take_if(|problem| problem.slot == writer.slot);
@@ -166,7 +123,9 @@ impl Step<'_> {
 
     fn free(&mut self, trees: &[Key]) {
         for key in trees {
-            self.change_checkpoint(key, |checkpoint| checkpoint.is_spare = true);
+            self.change_checkpoint(key, |checkpoint| {
+                checkpoint.is_spare = !checkpoint.final_place.is_set() || mutant!(final_checkpoints_give_way);
+            });
         }
     }
 
@@ -183,7 +142,7 @@ fn keys(found: &[(&Object, &StoredCheckpoint)]) -> Vec<Key> {
     found.iter().map(|(object, _)| object.key.clone()).collect()
 }
 
-fn figures(tree: &Tree, checkpoint: &StoredCheckpoint) -> MeasuredCheckpoint {
+pub(super) fn figures(tree: &Tree, checkpoint: &StoredCheckpoint) -> MeasuredCheckpoint {
     MeasuredCheckpoint {
         written: checkpoint.written,
         bytes: tree.bytes,

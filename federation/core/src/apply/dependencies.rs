@@ -94,7 +94,8 @@ impl Step<'_> {
     fn review(&mut self, waiter: &Key) {
         let Some(object) = self.state.load(waiter) else { return };
         for dependency in object.awaited_jobs().filter(|it| it.stage == DependencyStage::Open) {
-            let ruling = self.rule_on(dependency);
+            let is_late = self.awaits_final_checkpoint(&object, dependency);
+            let ruling = if is_late { Ruling::Waits } else { self.rule_on(dependency) };
             self.enforce(waiter, dependency, ruling);
         }
     }
@@ -131,6 +132,16 @@ impl Step<'_> {
             return Ruling::Waits;
         }
         let outputs = self.state.final_outputs(&dependency.job, dependency.uid);
+        if outputs.is_empty() || dependency.path.is_set() {
+            match self.state.result_layers(&dependency.job, dependency.uid, &dependency.path) {
+                Err(phrase) => return Ruling::Broken(phrase),
+                Ok(layers) if !layers.is_empty() => return Ruling::Gathers,
+                Ok(_) if dependency.path.is_set() => {
+                    return Ruling::Broken(format!("has no stored files at {}", &**dependency.path));
+                }
+                Ok(_) => {}
+            }
+        }
         if let Some(partial) = outputs.iter().find(|stored| !stored.output.details.left_out.is_empty()) {
             return Ruling::Broken(format!("has outputs that lack {}", partial.output.details.left_out));
         }
@@ -148,8 +159,11 @@ impl Step<'_> {
         let waiters: Vec<Key> = self.state.waiters_of(gathered.job_uid).cloned().collect();
         for waiter in waiters {
             let Some(object) = self.state.load(&waiter) else { continue };
-            let is_meant =
-                |it: &&Dependency| it.uid == gathered.job_uid && it.stage == DependencyStage::Gathering;
+            let is_meant = |it: &&Dependency| {
+                it.uid == gathered.job_uid
+                    && it.path == gathered.path
+                    && it.stage == DependencyStage::Gathering
+            };
             for dependency in object.awaited_jobs().filter(is_meant) {
                 let ruling = self.rule_on_gathered(dependency, gathered);
                 self.enforce(&waiter, dependency, ruling);
@@ -180,18 +194,21 @@ impl Step<'_> {
         match ruling {
             Ruling::Waits => {}
             Ruling::Gathers => drop(self.set_stage(&object, dependency, DependencyStage::Gathering, None)),
-            Ruling::Broken(phrase) => self.fail_waiter(&object, dependency, &phrase),
+            Ruling::Broken(phrase) => self.fail_waiter(waiter, dependency, &phrase),
             Ruling::Met(input) => {
                 let provided = input.iter().try_for_each(|input| self.provide(&waiter.namespace, input));
                 if let Err(reason) = provided {
                     return self.fail_waiter(
-                        &object,
+                        waiter,
                         dependency,
                         &format!("has outputs that cannot be read: {reason}"),
                     );
                 }
                 let object = self.set_stage(&object, dependency, DependencyStage::Met, input);
-                self.release_if_free(&object);
+                match self.resume_after_wait(object) {
+                    Ok(object) => self.release_if_free(&object),
+                    Err(reason) => self.fail_unstarted(waiter, &reason),
+                }
             }
         }
     }
@@ -223,11 +240,15 @@ impl Step<'_> {
         }
     }
 
-    fn fail_waiter(&mut self, waiter: &Object, dependency: &Dependency, phrase: &str) {
-        let message = format!("Job waited for {dependency}, but that job {phrase}");
-        let reason = FinishReason { reason: "DependencyFailed".into(), message: message.as_str().into() };
+    fn fail_waiter(&mut self, waiter: &Key, dependency: &Dependency, phrase: &str) {
+        self.fail_unstarted(waiter, &format!("Job waited for {dependency}, but that job {phrase}"));
+    }
+
+    fn fail_unstarted(&mut self, waiter: &Key, message: &str) {
+        let Some(waiter) = self.state.load(waiter) else { return };
+        let reason = FinishReason { reason: "DependencyFailed".into(), message: message.into() };
         let now = self.time;
-        let object = self.change_job(waiter, |job| job.finish_unplaced(Some(reason), now));
+        let object = self.change_job(&waiter, |job| job.finish_unplaced(Some(reason), now));
         self.note(&object, "Failed", &format!("DependencyFailed: {message}"), EventSeverity::Warning);
     }
 }

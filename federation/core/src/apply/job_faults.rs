@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use muster_model::{
-    Assignment, AttemptFaults, CHECK_NAMESPACE, Evidence, FaultKind, Hang, JobFaults, JobPhase, Key,
-    MemberName, NodeName, NodeRecord, Object, PodFault, PodFaultKind, PriceClass, Uid,
+    Assignment, AttemptFaults, AttemptState, CHECK_NAMESPACE, Evidence, FaultKind, Hang, JobFaults, JobPhase,
+    Key, MemberName, NodeName, NodeRecord, Object, PodFault, PodFaultKind, PriceClass, Uid, level,
 };
 
 use super::Step;
@@ -64,10 +64,55 @@ impl Step<'_> {
             PodFaultKind::Crash | PodFaultKind::Hardware => None,
         };
         record.add_failed_job(job.meta.uid);
+        let bar =
+            if fault.kind == PodFaultKind::Crash { self.count_crash(job, member, &mut record) } else { None };
+        let evidence = bar.or(evidence);
         if let Some((kind, message)) = evidence {
             record.add(self.node_fault(kind, message, Some(&job.key)));
         }
         self.store_record(member, record);
+    }
+
+    /// Counts the crash of a spread job's pod, and returns the evidence if the job now stops using the Node.
+    ///
+    /// A Node on which programs exit at once is always free, so it would get every remaining index. But a sweep with bad
+    /// values crashes on sound Nodes too. The Node is therefore barred only if it has most of the job's crashes on its
+    /// member, and another pod of the job runs on a Node without any.
+    fn count_crash(
+        &self,
+        job: &Object,
+        member: &MemberName,
+        record: &mut NodeRecord,
+    ) -> Option<(Evidence, &'static str)> {
+        let is_spread = job.job()?.spec.constraints.independent;
+        if !is_spread || self.state.feature_level < level::BARRED_NODES {
+            return None;
+        }
+        let others = self.status_of(member)?.health.present().filter(|(_, other)| other.name != record.name);
+        let crashes_elsewhere: u32 = others.map(|(_, other)| other.crashes_of(job.meta.uid)).sum();
+        let suspect = record.position?;
+        let crashes = record.add_crash(job.meta.uid);
+        let stands_out = crashes.count >= STREAK && crashes.count > crashes_elsewhere;
+        if crashes.is_barred || !stands_out || !self.runs_well_beside(job, member, suspect) {
+            return None;
+        }
+        crashes.is_barred = true;
+        Some((
+            Evidence::Retry,
+            "the pods of a job keep crashing there while its others run; it stops using the Node",
+        ))
+    }
+
+    /// Whether a job runs on another Node than the suspect, on which none of its pods has crashed.
+    fn runs_well_beside(&self, job: &Object, member: &MemberName, suspect: u32) -> bool {
+        let mut attempts = self.state.attempts_of(job).map(|(_, attempt)| attempt);
+        attempts.any(|attempt| {
+            let Assignment { member: host, claims, .. } = &attempt.assignment;
+            let failed = self.status_of(host).map(|status| status.health.failures_of(job.meta.uid));
+            let is_sound = |node: u32| failed.as_ref().is_some_and(|failed| !failed.contains(&node));
+            let mut others = claims.iter().filter(|claim| host != member || claim.node != suspect);
+            matches!(attempt.state, AttemptState::Running { .. }) && others.any(|claim| is_sound(claim.node))
+        })
     }
 
     /// The pods of such a member do not run on the Nodes that they have claimed.
@@ -97,6 +142,7 @@ impl Step<'_> {
         for mut record in records {
             record.in_a_row = 0;
             record.failed_jobs.retain(|failed| *failed != job);
+            record.crashes.retain(|crashes| crashes.job != job);
             self.store_record(&assignment.member, record);
         }
     }

@@ -37,6 +37,7 @@ mod queues;
 mod relays;
 mod resource_quotas;
 mod restore;
+mod resumes;
 mod runs;
 mod shares;
 mod silence;
@@ -199,6 +200,7 @@ impl Step<'_> {
         self.forget_copies(key);
         self.fail_downloads(key);
         self.lose_kept_outputs(key);
+        self.await_kept_outputs(&old);
         Some(old)
     }
 

@@ -60,6 +60,7 @@ impl Step<'_> {
             NodeRuling::Release => {
                 record.quarantine = None;
                 record.check_due = None;
+                record.crashes.clear();
             }
             NodeRuling::Forget => record = NodeRecord { name: record.name, ..NodeRecord::default() },
         }
@@ -107,7 +108,11 @@ impl Step<'_> {
     pub(super) fn quarantined_in(&self, job: &Key, assignment: &Assignment) -> Vec<u32> {
         let Some(status) = self.status_of(&assignment.member) else { return Vec::new() };
         let is_claimed = |node: &u32| assignment.claims.iter().any(|claim| claim.node == *node);
-        status.health.closed_to(&job.namespace).into_iter().filter(is_claimed).collect()
+        let mut closed = status.health.closed_to(&job.namespace);
+        if let Some(holder) = self.state.get(job) {
+            closed.extend(status.health.barred_to(holder.job_uid()));
+        }
+        closed.into_iter().filter(is_claimed).collect()
     }
 
     pub(super) fn check_quarantine(&self, job: &Key, assignment: &Assignment) -> Result<(), &'static str> {
@@ -155,7 +160,9 @@ impl Step<'_> {
         let old = old.cloned().unwrap_or_default();
         let news = news_of(&old, &record);
         let name = Arc::clone(&record.name);
-        let opens_or_closes = old.quarantine.is_some() != record.quarantine.is_some();
+        let bars = |record: &NodeRecord| record.crashes.iter().filter(|crashes| crashes.is_barred).count();
+        let opens_or_closes =
+            old.quarantine.is_some() != record.quarantine.is_some() || bars(&old) != bars(&record);
         let stored = self.change_member(member, |cluster| cluster.status.health.set(record));
         if let Some((object, (reason, severity, news))) = stored.zip(news) {
             self.note(&object, reason, &format!("Node {name} {news}"), severity);

@@ -1,8 +1,8 @@
 //! Records the outputs that members could not store, and keeps those of a slot's pods in order (decision 0088).
 
 use muster_model::{
-    Answer, EventSeverity, Inputs, Key, MissingOutputs, Object, Output, Rejection, ReportUnstored, Unstored,
-    kinds, mutant,
+    Answer, AwaitedOutputs, EventSeverity, ExtraFiles, Inputs, Key, MissingOutputs, Object, Output,
+    Rejection, ReportUnstored, Tree, TreePurpose, Unstored, kinds, mutant,
 };
 
 use super::Step;
@@ -87,16 +87,52 @@ impl Step<'_> {
         }
     }
 
+    /// Lets the members of a deleted job store the outputs that they kept, for as long as outputs are retained.
+    pub(super) fn await_kept_outputs(&mut self, removed: &Object) {
+        let records = removed.job().into_iter().flat_map(|job| &job.missing_outputs);
+        for MissingOutputs { unstored, epoch, .. } in records {
+            let is_awaited =
+                unstored.kept > 0 && unstored.retention.is_set() && !mutant!(deletions_lose_outputs);
+            if !is_awaited || self.namespace_takes(&removed.key).is_err() {
+                continue;
+            }
+            let job_uid = removed.meta.uid;
+            let key = AwaitedOutputs::key(&removed.key, &job_uid.to_string(), &unstored.member);
+            let member = unstored.member.clone();
+            let awaited = AwaitedOutputs { job: removed.key.clone(), job_uid, member, epoch: *epoch };
+            let keep = *unstored.retention;
+            let tree = Tree {
+                purpose: TreePurpose::Awaited(awaited),
+                root: None,
+                bytes: 0,
+                places: Vec::new(),
+                keep,
+                expires: self.time.plus(keep),
+            };
+            self.store_tree(key, tree);
+        }
+    }
+
     /// Whether the member counted outputs while their attempt was live, and so may still store them.
     pub(super) fn is_awaited(&self, upload: &Key, output: &Output) -> bool {
-        let job = self.state.get(&output.job);
-        let job = job.filter(|job| job.meta.uid == output.job_uid && job.key.namespace == upload.namespace);
-        let mut records = job.and_then(|job| job.job()).into_iter().flat_map(|job| &job.missing_outputs);
-        records.any(|record| {
-            record.unstored.member == output.member
-                && record.unstored.kept > 0
-                && output.epoch <= record.epoch
-        })
+        output.job.namespace == upload.namespace
+            && self.state.awaits_outputs(&output.job, output.job_uid, &output.member, output.epoch)
+    }
+
+    /// Prepares the commit of a tree beside outputs: removes the oldest of its part from a full slot.
+    pub(super) fn make_way_for_extra(&mut self, key: &Key, new: &ExtraFiles) {
+        let mut others = Vec::new();
+        for object in self.state.trees_in_slot(&new.output).filter(|object| object.key != *key) {
+            if let Some(TreePurpose::Extra(other)) = object.tree().map(|tree| &tree.purpose)
+                && other.part == new.part
+            {
+                others.push((other.output.order(), object.key.clone()));
+            }
+        }
+        others.sort();
+        for (_, oldest) in others.iter().rev().skip(Output::EARLIER_MAX) {
+            self.remove(oldest);
+        }
     }
 
     /// Whether the tree of these outputs already has those of a later pod.

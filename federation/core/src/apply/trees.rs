@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use muster_model::{
-    Answer, AuditVerb, CommitUpload, ContentDigest, Document, Key, Location, Meta, Object, OpenUpload,
-    Output, Rejection, Relay, Status, Tree, TreeCommand, TreePurpose, Uid, mutant,
+    Answer, AuditVerb, CommitUpload, ContentDigest, Document, ExtraFiles, Key, Location, Meta, Object,
+    OpenUpload, Output, Rejection, Relay, Status, Tree, TreeCommand, TreePurpose, Uid, mutant,
 };
 
 use super::Step;
@@ -66,7 +66,7 @@ impl Step<'_> {
     /// Checks that a member still has a reason to write. The API checks the rights of users.
     fn check_writer(&self, upload: &Key, tree: &Tree) -> Result<(), Rejection> {
         let refusal = match &tree.purpose {
-            TreePurpose::Output(output)
+            TreePurpose::Output(output) | TreePurpose::Extra(ExtraFiles { output, .. })
                 if !self.is_of_live_attempt(upload, output) && !self.is_awaited(upload, output) =>
             {
                 "the pod's attempt is over"
@@ -75,14 +75,14 @@ impl Step<'_> {
                 "a later pod has stored its outputs under this name"
             }
             TreePurpose::Checkpoint(checkpoint)
-                if self.state.holder_of_writer(&checkpoint.writer).is_none()
-                    && !mutant!(fenced_checkpoints_are_stored) =>
+                if !self.state.takes_checkpoint(checkpoint) && !mutant!(fenced_checkpoints_are_stored) =>
             {
                 "the pod's attempt is over"
             }
             TreePurpose::Relay(relay) if !self.is_relay_wanted(upload, relay, &tree.places) => {
                 "no transfer may take this dataset through the store"
             }
+            TreePurpose::Awaited(_) => "only the deletion of a job grants this right",
             _ => return Ok(()),
         };
         Err(Rejection::Forbidden(upload.clone(), refusal))
@@ -121,8 +121,10 @@ impl Step<'_> {
         }
         self.remove(&commit.upload);
         let key = lease.purpose.key(&commit.upload.namespace, commit.root);
-        if let TreePurpose::Output(output) = &lease.purpose {
-            self.make_way_for(&key, output);
+        match &lease.purpose {
+            TreePurpose::Output(output) => self.make_way_for(&key, output),
+            TreePurpose::Extra(extra) => self.make_way_for_extra(&key, extra),
+            _ => {}
         }
         // A member's upload never replaces a user's.
         let is_relay = matches!(lease.purpose, TreePurpose::Relay(_));

@@ -29,8 +29,15 @@ impl State {
         (attempt.assignment.member == writer.member && attempt.progress.is_some()).then_some(holder)
     }
 
-    /// Whether a checkpoint must not give way to uploads: its slot has not succeeded, and it is the newest one or the
-    /// one to restore.
+    /// Whether the writer's attempt may store a checkpoint: it is live, or its member has counted a final one that it kept.
+    pub fn takes_checkpoint(&self, checkpoint: &StoredCheckpoint) -> bool {
+        let CheckpointWriter { job, job_uid, epoch, member, .. } = &checkpoint.writer;
+        let is_late = checkpoint.final_place.is_set() && self.awaits_outputs(job, *job_uid, member, *epoch);
+        is_late || self.holder_of_writer(&checkpoint.writer).is_some()
+    }
+
+    /// Whether a checkpoint must not give way to uploads: it is final, or its slot has not succeeded and it is the newest
+    /// one or the one to restore.
     pub fn is_last_checkpoint(&self, checkpoint: &StoredCheckpoint) -> bool {
         let all = self.checkpoints_in_slot(&checkpoint.writer);
         let is_newest = all.iter().all(|(_, other)| other.order() <= checkpoint.order());

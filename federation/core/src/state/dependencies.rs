@@ -76,8 +76,10 @@ impl State {
     /// Returns the jobs that wait to read these outputs.
     pub(super) fn waiters_for_tree<'a>(&'a self, key: &Key) -> impl Iterator<Item = &'a Object> + use<'a> {
         let job = match self.tree(key).map(|tree| &tree.purpose) {
-            Some(TreePurpose::Output(output)) => Some(output.job_uid),
-            _ => None,
+            Some(TreePurpose::Checkpoint(checkpoint)) if checkpoint.final_place.is_set() => {
+                Some(checkpoint.writer.job_uid)
+            }
+            purpose => purpose.and_then(TreePurpose::pod).map(|pod| pod.job_uid),
         };
         let waiters = job.into_iter().flat_map(|job| self.waiters_of(job)).filter_map(|key| self.get(key));
         let reads = move |it: &Dependency| Some(it.uid) == job && it.input.is_some();

@@ -1,6 +1,8 @@
 //! Finds the trees of the file store, their users and their size.
 
-use muster_model::{ContentDigest, Key, Object, Output, Tree, TreePurpose, kinds};
+use muster_model::{
+    AwaitedOutputs, ContentDigest, ExtraFiles, Key, MemberName, Object, Output, Tree, TreePurpose, kinds,
+};
 
 use super::State;
 
@@ -37,6 +39,7 @@ impl State {
         let tree = self.tree(key).filter(|tree| !tree.is_upload());
         let digest = tree.and_then(|tree| match &tree.purpose {
             TreePurpose::Output(_) | TreePurpose::Checkpoint(_) => None,
+            TreePurpose::Extra(_) | TreePurpose::Awaited(_) => None,
             TreePurpose::Relay(relay) => Some(relay.digest),
             TreePurpose::Folder | TreePurpose::Bucket(_) => tree.root,
         });
@@ -51,12 +54,32 @@ impl State {
 
     /// Returns the stored outputs of all jobs that have had this key.
     pub fn outputs_of<'a>(&'a self, job: &'a Key) -> impl Iterator<Item = (&'a Object, &'a Output)> {
-        let start = Key::new(kinds::TREE, &job.namespace, &Output::name_prefix(job));
-        let later = self.list(&start.kind, Some(&job.namespace), Some(&start));
-        let own = later.take_while(move |object| object.key.name.starts_with(&*start.name));
-        own.filter_map(|object| match &object.tree()?.purpose {
-            TreePurpose::Output(output) => Some((&**object, output)),
+        self.trees_of(job).filter_map(|object| match &object.tree()?.purpose {
+            TreePurpose::Output(output) => Some((object, output)),
             _ => None,
         })
+    }
+
+    /// Returns the trees beside the outputs of all jobs that have had this key.
+    pub fn extras_of<'a>(&'a self, job: &'a Key) -> impl Iterator<Item = (&'a Object, &'a ExtraFiles)> {
+        self.trees_of(job).filter_map(|object| match &object.tree()?.purpose {
+            TreePurpose::Extra(extra) => Some((object, extra)),
+            _ => None,
+        })
+    }
+
+    /// Returns all trees of the jobs that have had this key.
+    pub fn trees_of<'a>(&'a self, job: &'a Key) -> impl Iterator<Item = &'a Object> {
+        let start = Key::new(kinds::TREE, &job.namespace, &Output::name_prefix(job));
+        let later = self.list(&start.kind, Some(&job.namespace), Some(&start));
+        later.take_while(move |object| object.key.name.starts_with(&*start.name)).map(|object| &**object)
+    }
+
+    /// Returns the right of a member to store the outputs of a deleted job.
+    pub fn awaited_outputs(&self, job: &Key, job_uid: &str, member: &MemberName) -> Option<&AwaitedOutputs> {
+        match &self.tree(&AwaitedOutputs::key(job, job_uid, member))?.purpose {
+            TreePurpose::Awaited(awaited) => Some(awaited),
+            _ => None,
+        }
     }
 }

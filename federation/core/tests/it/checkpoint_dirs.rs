@@ -44,6 +44,7 @@ fn begin(world: &mut World, id: &str) {
         changed_bytes: 1,
         failed_at: None,
         is_spare: false,
+        final_place: Default::default(),
     };
     world.ok(open("default", id, TreePurpose::Checkpoint(checkpoint), 1));
 }

@@ -143,6 +143,7 @@ fn a_reader_waits_until_the_outputs_are_stored() {
             kept,
             lost: 0,
             message: "no room".into(),
+            retention: Default::default(),
         };
         Command::Tree(Box::new(TreeCommand::Unstored(ReportUnstored {
             job: pod.job.clone(),

@@ -31,8 +31,14 @@ fn pod(world: &World, serial: u32) -> Output {
 }
 
 fn count(pod: &Output, epoch: Option<Epoch>, kept: u32) -> Command {
-    let unstored =
-        Unstored { member: pod.member.clone(), folder: Some(1), kept, lost: 0, message: "no room".into() };
+    let unstored = Unstored {
+        member: pod.member.clone(),
+        folder: Some(1),
+        kept,
+        lost: 0,
+        message: "no room".into(),
+        retention: Default::default(),
+    };
     let report = ReportUnstored { job: pod.job.clone(), job_uid: pod.job_uid, epoch, unstored };
     Command::Tree(Box::new(TreeCommand::Unstored(report)))
 }

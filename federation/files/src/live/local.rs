@@ -7,7 +7,7 @@ use std::fs::{self, DirEntry, File, Metadata};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
@@ -15,11 +15,12 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use muster_model::mutant;
-use nix::fcntl::{OFlag, openat};
+use nix::fcntl::{AT_FDCWD, AtFlags, OFlag, openat};
 use nix::sys::stat::Mode;
 use serde::{Deserialize, Serialize};
 
-use super::listing::{Folder, Listed, Listing, Run, Sent};
+use super::listing::{Change, Folder, Listed, Listing, PART_BYTES, Run, Sent};
+use super::pruning::{Pruning, TOOL_SIGNS};
 use crate::client::Upload;
 use crate::entry::{Content, ENTRIES_MAX, Entry, link_within};
 use crate::error::{Error, shown};
@@ -27,7 +28,6 @@ use crate::pack::{PACK_BYTES_MAX, Pack, WritePacks, blocking};
 
 /// Packs in flight. With `PACK_BYTES_MAX` this bounds the memory.
 const PARALLEL: usize = 6;
-const PART_BYTES: u64 = 1 << 20;
 
 /// The place of a live folder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,6 +38,9 @@ pub struct LocalFolder {
     pub path: PathBuf,
     /// Its path as the program sees it, for messages and absolute links.
     pub seen_as: PathBuf,
+    /// Set for a working folder. Older helpers ignore it, and list everything.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pruning: Option<Pruning>,
 }
 
 /// The bytes of one pack.
@@ -56,15 +59,26 @@ impl Folder for LocalFolder {
         blocking(move || folder.walk()).await
     }
 
-    async fn read(&self, name: PathBuf, offset: u64) -> Result<Bytes, Error> {
-        let is_inside = name.components().all(|part| matches!(part, Component::Normal(_)));
-        if !is_inside && !mutant!(live_reads_leave_the_folder) {
-            return Err(Error::invalid(format!("{} is no name within the folder", shown(&name))));
-        }
+    async fn read(&self, name: PathBuf, offset: u64, limit: u64) -> Result<Bytes, Error> {
+        check_inside(&name)?;
         let folder = self.clone();
-        blocking(move || match folder.read_part(&name, offset) {
+        blocking(move || match folder.read_part(&name, offset, limit) {
             Err(error) if !is_gone(&error) => Err(folder.error(&name, error)),
             read => Ok(read.unwrap_or_default().into()),
+        })
+        .await
+    }
+
+    async fn link(&self, name: PathBuf, to: PathBuf) -> bool {
+        let folder = self.clone();
+        check_inside(&name).is_ok() && blocking(move || folder.link_file(&name, &to)).await.is_ok()
+    }
+
+    async fn change(&self, change: Change) -> Result<(), Error> {
+        let folder = self.clone();
+        blocking(move || match &change {
+            Change::Remove(name) => folder.remove(name),
+            Change::Rename { from, to } => folder.rename(from, to),
         })
         .await
     }
@@ -75,6 +89,11 @@ impl Folder for LocalFolder {
 }
 
 impl LocalFolder {
+    /// Names a folder whose listings have everything.
+    pub fn new(base: PathBuf, path: PathBuf, seen_as: PathBuf) -> LocalFolder {
+        LocalFolder { base, path, seen_as, pruning: None }
+    }
+
     /// Creates the folder and those above it, in place of any files or links. No program may be running.
     pub fn create(&self) -> io::Result<PathBuf> {
         let mut folder = self.base.clone();
@@ -131,14 +150,49 @@ impl LocalFolder {
         Ok(Some((Pack::of(&bytes), bytes.into())))
     }
 
-    fn read_part(&self, name: &Path, offset: u64) -> io::Result<Vec<u8>> {
+    fn read_part(&self, name: &Path, offset: u64, limit: u64) -> io::Result<Vec<u8>> {
         let mut file = self.open(name, OFlag::O_NONBLOCK)?;
         let mut bytes = Vec::new();
         if file.metadata()?.is_file() {
             file.seek(SeekFrom::Start(offset))?;
-            file.take(PART_BYTES).read_to_end(&mut bytes)?;
+            file.take(limit.min(PART_BYTES)).read_to_end(&mut bytes)?;
         }
         Ok(bytes)
+    }
+
+    fn link_file(&self, name: &Path, to: &Path) -> io::Result<()> {
+        let file = self.open(name, OFlag::O_NONBLOCK)?;
+        if !file.metadata()?.is_file() {
+            return Err(ErrorKind::InvalidInput.into());
+        }
+        Ok(nix::unistd::linkat(AT_FDCWD, &path_of(&file), AT_FDCWD, to, AtFlags::AT_SYMLINK_FOLLOW)?)
+    }
+
+    fn remove(&self, name: &Path) -> Result<(), Error> {
+        let (_parent, path) = self.reach(name)?;
+        match fs::remove_dir_all(path) {
+            Err(error) if !is_gone(&error) => Err(self.error(name, error)),
+            _ => Ok(()),
+        }
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> Result<(), Error> {
+        let (_old_parent, old) = self.reach(from)?;
+        let (_new_parent, new) = self.reach(to)?;
+        fs::symlink_metadata(&old).map_err(|error| self.error(from, error))?;
+        self.remove(to)?;
+        fs::rename(old, new).map_err(|error| self.error(from, error))
+    }
+
+    /// Opens the folder above an entry, and returns a path of the entry that is safe while that folder stays open.
+    fn reach(&self, name: &Path) -> Result<(File, PathBuf), Error> {
+        check_inside(name)?;
+        let own_name =
+            name.file_name().ok_or_else(|| Error::invalid("the folder itself cannot be changed"))?;
+        let parent = self.open(name.parent().unwrap_or(name), OFlag::O_DIRECTORY);
+        let parent = parent.map_err(|error| self.error(name, error))?;
+        let path = path_of(&parent).join(own_name);
+        Ok((parent, path))
     }
 
     /// Reads at most one pack of a file. Returns whether the file was unchanged.
@@ -165,7 +219,8 @@ impl LocalFolder {
         Ok(opened)
     }
 
-    fn walk(&self) -> Result<Listing, Error> {
+    /// Lists the folder. It blocks.
+    pub fn walk(&self) -> Result<Listing, Error> {
         let mut listing = Listing { now_ms: jiff::Timestamp::now().as_millisecond(), ..Listing::default() };
         let mut pending = self.children(Path::new(""), &mut listing.left_out)?;
         while let Some(listed) = pending.pop() {
@@ -188,10 +243,13 @@ impl LocalFolder {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
             opened => opened.map_err(|error| self.error(name, error))?,
         };
-        let items = fs::read_dir(format!("/proc/self/fd/{}", folder.as_raw_fd()));
+        let items = fs::read_dir(path_of(&folder));
         let mut children = Vec::new();
         for item in items.map_err(|error| self.error(name, error))?.take(ENTRIES_MAX + 1) {
             let item = item.map_err(|error| self.error(name, error))?;
+            if self.is_pruned(name, &item) {
+                continue;
+            }
             match self.listed(name.join(item.file_name()), &item) {
                 Ok(Some(listed)) => children.push(listed),
                 Ok(None) => left_out.push(shown(&name.join(item.file_name()))),
@@ -201,6 +259,18 @@ impl LocalFolder {
         }
         children.sort_unstable_by(|one, other| other.entry.name.as_os_str().cmp(one.entry.name.as_os_str()));
         Ok(children)
+    }
+
+    fn is_pruned(&self, parent: &Path, item: &DirEntry) -> bool {
+        let Some(pruning) = &self.pruning else { return false };
+        let Ok(kind) = item.file_type() else { return false };
+        let has_tool_sign =
+            || TOOL_SIGNS.iter().any(|sign| fs::symlink_metadata(item.path().join(sign)).is_ok());
+        // The upper layer of an overlay has such a device for each file that was deleted.
+        let is_whiteout = kind.is_char_device() && item.metadata().is_ok_and(|seen| seen.rdev() == 0);
+        is_whiteout
+            || (!kind.is_file()
+                && pruning.skips(&parent.join(item.file_name()), &self.seen_as, has_tool_sign))
     }
 
     fn listed(&self, name: PathBuf, item: &DirEntry) -> io::Result<Option<Listed>> {
@@ -221,6 +291,18 @@ impl LocalFolder {
     fn error(&self, name: &Path, cause: io::Error) -> Error {
         Error::File { path: self.seen_as.join(name), cause }
     }
+}
+
+fn check_inside(name: &Path) -> Result<(), Error> {
+    let is_inside = name.components().all(|part| matches!(part, Component::Normal(_)));
+    if is_inside || mutant!(live_reads_leave_the_folder) {
+        return Ok(());
+    }
+    Err(Error::invalid(format!("{} is no name within the folder", shown(name))))
+}
+
+fn path_of(open: &File) -> PathBuf {
+    format!("/proc/self/fd/{}", open.as_raw_fd()).into()
 }
 
 /// A program can set the time of a file's content back, but not that of its inode.

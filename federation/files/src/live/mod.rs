@@ -8,11 +8,17 @@
 //! run can come from another pod or an earlier upload, and a changed file costs only its own bytes.
 
 mod draft;
+mod earlier;
 mod listing;
 mod local;
+mod pruning;
 mod runs;
+mod selection;
 
 pub use draft::Draft;
-pub use listing::{Folder, Listed, Listing, Run, Sent};
+pub use earlier::Earlier;
+pub use listing::{Change, Folder, Listed, Listing, PART_BYTES, Run, Sent};
 pub use local::LocalFolder;
+pub use pruning::{Patterns, Pruning};
 pub use runs::{runs, upload_bytes};
+pub use selection::Selection;

@@ -12,7 +12,7 @@ use tokio::sync::Mutex;
 use super::frame::{self, Call, Order, PULSE, Reader, ToAgent, ToHelper, Writer, broken};
 use crate::client::{RemoteTree, Upload};
 use crate::error::Error;
-use crate::live::{Folder, Listed, Listing, LocalFolder, Run, Sent};
+use crate::live::{Change, Folder, Listed, Listing, LocalFolder, Run, Sent};
 use crate::manifest::decode_records;
 use crate::pack::{PACK_BYTES_MAX, Pack, ReadPacks, WritePacks, blocking};
 
@@ -95,13 +95,28 @@ impl Folder for PipedFolder {
     async fn list(&self) -> Result<Listing, Error> {
         let body = self.run(Order::List(self.place.clone()), &[], Access::None).await?;
         let mut known = self.known.lock();
-        let listing = frame::decode_listing(&body, &known)?;
+        let mut listing = frame::decode_listing(&body, &known)?;
         known.clone_from(&listing.entries);
+        // An older helper lists everything.
+        if let Some(pruning) = &self.place.pruning {
+            listing.entries = pruning.apply(listing.entries, &self.place.seen_as);
+        }
         Ok(listing)
     }
 
-    async fn read(&self, name: PathBuf, offset: u64) -> Result<Bytes, Error> {
-        self.run(Order::Read { folder: self.place.clone(), name, offset }, &[], Access::None).await
+    async fn read(&self, name: PathBuf, offset: u64, limit: u64) -> Result<Bytes, Error> {
+        let order = Order::Read { folder: self.place.clone(), name, offset, limit: Some(limit) };
+        let mut bytes = self.run(order, &[], Access::None).await?;
+        bytes.truncate(usize::try_from(limit).unwrap_or(usize::MAX));
+        Ok(bytes)
+    }
+
+    async fn link(&self, _name: PathBuf, _to: PathBuf) -> bool {
+        false
+    }
+
+    async fn change(&self, change: Change) -> Result<(), Error> {
+        self.run(Order::Change(self.place.clone(), change), &[], Access::None).await.map(drop)
     }
 
     async fn send(&self, runs: Vec<Run>, upload: &Upload) -> Result<Vec<Sent>, Error> {

@@ -14,7 +14,7 @@ use tokio::sync::Mutex;
 
 use crate::entry;
 use crate::error::Error;
-use crate::live::{Listed, Listing, LocalFolder, Run, Sent};
+use crate::live::{Change, Listed, Listing, LocalFolder, Run, Sent};
 use crate::manifest::{LIST_BYTES_MAX, decode_records, record};
 use crate::pack::PACK_BYTES_MAX;
 
@@ -37,7 +37,11 @@ pub(super) enum Order {
         folder: LocalFolder,
         name: PathBuf,
         offset: u64,
+        /// Older agents leave it out, and older helpers ignore it.
+        limit: Option<u64>,
     },
+    /// An older helper ends the connection.
+    Change(LocalFolder, Change),
     /// The body has the runs.
     Send(LocalFolder),
     Fetch {

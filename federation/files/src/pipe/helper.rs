@@ -18,7 +18,7 @@ use super::frame::{self, Call, Order, PULSE, Reader, ToAgent, ToHelper, Writer, 
 use crate::client::signed::Bucket;
 use crate::download::download_exactly;
 use crate::error::Error;
-use crate::live::{Folder, Listed};
+use crate::live::{Folder, Listed, PART_BYTES};
 use crate::manifest::{Manifest, record};
 use crate::pack::{Pack, ReadPacks, WritePacks, blocking};
 
@@ -116,7 +116,10 @@ impl Helper {
                 *known = listing.entries;
                 Ok(encoded)
             }
-            Order::Read { folder, name, offset } => Ok(folder.read(name, offset).await?.into()),
+            Order::Read { folder, name, offset, limit } => {
+                Ok(folder.read(name, offset, limit.unwrap_or(PART_BYTES)).await?.into())
+            }
+            Order::Change(folder, change) => folder.change(change).await.map(|()| Vec::new()),
             Order::Send(folder) => {
                 Ok(frame::encode_sent(&folder.send_to(frame::decode_runs(body)?, self).await?))
             }

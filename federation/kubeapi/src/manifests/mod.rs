@@ -3,6 +3,7 @@
 pub mod documents;
 pub mod indexes;
 pub mod retry;
+pub mod surroundings;
 pub mod sweep;
 pub mod templates;
 pub mod typed;

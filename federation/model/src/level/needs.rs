@@ -91,6 +91,7 @@ pub fn agent_level_of(spec: &JobSpec) -> u32 {
     highest([
         (spec.rules.serving.as_ref().is_some_and(|serving| *serving.links_ports), LANGUAGE_MODELS),
         (spec.rules.checkpoint_layout.is_some() || spec.rules.checkpoint_has_kind, CHECKPOINT_FOLDERS),
+        (spec.rules.files.as_ref().is_some_and(|files| files.needs_kept_files()), KEPT_FILES),
         (spec.rules.hang_timeout.is_some(), HANGS),
         (spec.rules.chain.as_ref().is_some_and(|chain| chain.has_inputs()), DEPENDENCIES),
         (spec.rules.serving.is_some(), DEPLOYMENTS),
@@ -164,12 +165,18 @@ fn level_of_report(report: &AttemptReport) -> u32 {
 fn level_of_tree(command: &TreeCommand) -> u32 {
     let open = match command {
         TreeCommand::Open(open) => open,
+        TreeCommand::Unstored(report) if report.unstored.retention.is_set() => return AWAITED_OUTPUTS,
         TreeCommand::Unstored(_) => return KEPT_OUTPUTS,
+        TreeCommand::Gathered(gathered) if gathered.path.is_set() => return KEPT_FILES,
         TreeCommand::Checkpoints(_) => return CHECKPOINT_DIRS,
         TreeCommand::Gathered(_) => return DEPENDENCIES,
         TreeCommand::Renew(_) | TreeCommand::Commit(_) | TreeCommand::Remove(_) => return FILES,
     };
     match &open.purpose {
+        TreePurpose::Awaited(_) => AWAITED_OUTPUTS,
+        TreePurpose::Extra(_) => KEPT_FILES,
+        TreePurpose::Checkpoint(checkpoint) if checkpoint.final_place.is_set() => KEPT_FILES,
+        TreePurpose::Output(output) if output.details.changed.is_set() => KEPT_FILES,
         TreePurpose::Checkpoint(_) => CHECKPOINT_DIRS,
         TreePurpose::Bucket(source) if *source.is_object => DATA_VERSIONS,
         TreePurpose::Output(output) if *output.details.is_kept => DEPENDENCIES,
@@ -271,7 +278,13 @@ fn level_of_spec(spec: &Spec) -> u32 {
 }
 
 fn level_of_job(spec: &JobSpec) -> u32 {
+    let mut dependencies = spec.rules.chain.iter().flat_map(|chain| &chain.after);
     highest([
+        (
+            spec.rules.files.as_ref().is_some_and(|files| files.keep.is_set() || files.needs_kept_files()),
+            KEPT_FILES,
+        ),
+        (dependencies.any(|dependency| dependency.path.is_set()), KEPT_FILES),
         (spec.rules.serving.as_ref().is_some_and(|serving| *serving.links_ports), LANGUAGE_MODELS),
         (spec.constraints.image.is_set(), IMAGES),
         (!spec.constraints.is_empty(), CONSTRAINTS),

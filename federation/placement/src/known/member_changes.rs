@@ -70,12 +70,16 @@ pub(crate) fn changed_as_a_whole(before: &Cluster, after: &Cluster) -> bool {
         || before.status.node_labels != after.status.node_labels
 }
 
-/// Whether the driver, the partitions and the quarantined Nodes are unchanged.
+/// Whether the driver, the partitions and the closed Nodes are unchanged.
 fn excludes_the_same(before: &Cluster, after: &Cluster) -> bool {
     let [old, new] = [before, after].map(|cluster| &cluster.status);
     old.hardware.driver == new.hardware.driver
         && partition_rules(old).eq(partition_rules(new))
-        && (old.health == new.health || old.health.quarantined() == new.health.quarantined())
+        && (old.health == new.health || closes_the_same(&old.health, &new.health))
+}
+
+fn closes_the_same(old: &muster_model::NodeHealth, new: &muster_model::NodeHealth) -> bool {
+    old.quarantined() == new.quarantined() && old.bars().eq(new.bars())
 }
 
 /// Lists the facts by which a Slurm site excludes jobs. Its waits only change the rank.

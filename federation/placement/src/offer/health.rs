@@ -1,4 +1,4 @@
-//! Excludes the Nodes that are quarantined, or whose driver is too old.
+//! Excludes the Nodes that are quarantined, on which the job keeps crashing, or whose driver is too old.
 
 use std::collections::BTreeSet;
 
@@ -42,6 +42,12 @@ pub fn exclusions(demand: &Demand, cluster: &Cluster) -> Vec<(BTreeSet<u32>, Rej
     if !quarantined.is_empty() {
         let reason = Rejected::Quarantined(quarantined.len());
         all.push((quarantined, reason));
+    }
+    let barred =
+        demand.spec.rules.share_of.map(|job| cluster.status.health.barred_to(job)).unwrap_or_default();
+    if !barred.is_empty() {
+        let reason = Rejected::KeepsCrashing(barred.len());
+        all.push((barred, reason));
     }
     all
 }

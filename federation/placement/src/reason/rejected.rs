@@ -227,6 +227,8 @@ pub enum Rejected {
     NodesClosed,
     /// The job needs some of the member's quarantined Nodes, whose number this is.
     Quarantined(usize),
+    /// The job's pods keep crashing on so many Nodes, which it has stopped using.
+    KeepsCrashing(usize),
     /// The member has no suitable Nodes yet, and this burst pool can ask its autoscaler for some.
     AwaitsNodes(Arc<str>),
     /// The member has an autoscaler, but neither GPUs nor a burst pool.
@@ -273,6 +275,7 @@ impl Rejected {
                 | Rejected::ZoneLost { .. }
                 | Rejected::NodesClosed
                 | Rejected::Quarantined(_)
+                | Rejected::KeepsCrashing(_)
                 | Rejected::AwaitsNodes(_)
                 | Rejected::Apart(_)
                 | Rejected::NotReady(_)
@@ -333,6 +336,7 @@ impl Rejected {
             | Rejected::Drained { .. }
             | Rejected::NodesClosed
             | Rejected::Quarantined(_)
+            | Rejected::KeepsCrashing(_)
             | Rejected::AwaitsNodes(_)
             | Rejected::Apart(_)
             | Rejected::NotReady(_)

@@ -155,7 +155,14 @@ fn history_keeps_a_job_whose_outputs_are_missing() {
     let Status::Job(job) = &mut Arc::make_mut(&mut world.jobs[0]).status else { panic!("a job") };
     let member = MemberName::new("m");
     job.missing_outputs.push(muster_model::MissingOutputs {
-        unstored: muster_model::Unstored { member, folder: None, kept: 1, lost: 0, message: "".into() },
+        unstored: muster_model::Unstored {
+            member,
+            folder: None,
+            kept: 1,
+            lost: 0,
+            message: "".into(),
+            retention: Default::default(),
+        },
         since: world.now,
         epoch: muster_model::Epoch(1),
         inputs: muster_model::Inputs::default(),

@@ -92,7 +92,7 @@ fn decide(stored: &[Stored], upload: &'static str) -> Result<Vec<String>, Limit>
         keys_of(Open).map(|key| (key.clone(), packs(&key.name))).collect();
     let replaced = keys_of(Replaced).next();
     let arrival = Arrival { upload, replaces: replaced.as_ref(), offered: &offered };
-    let spare = spare_trees(&state, &BTreeSet::from_iter(keys_of(InTemplate)));
+    let spare = spare_trees(&state, &BTreeSet::from_iter(keys_of(InTemplate)), &TreePurpose::Folder);
     let removals = usage.make_room(&state, LIMITS, &arrival, &spare).map_err(|shortage| shortage.limit)?;
     Ok(removals.iter().map(|key| key.name.to_string()).collect())
 }

@@ -5,7 +5,7 @@ use std::fmt;
 
 use muster_api::store::ItemKind;
 use muster_core::State;
-use muster_model::{Key, Object, Tree, TreePurpose};
+use muster_model::{ExtraPart, Key, Object, Tree, TreePurpose};
 
 /// The content of a tree, and the objects that it belongs to.
 pub struct Contents {
@@ -27,6 +27,15 @@ impl Contents {
                 owners.insert(Contents::name_of(&output.job));
                 pod = Some(output.pod.to_string());
                 ItemKind::Outputs
+            }
+            TreePurpose::Extra(extra) => {
+                owners.insert(Contents::name_of(&extra.output.job));
+                pod = Some(extra.output.pod.to_string());
+                if extra.part == ExtraPart::Log { ItemKind::Log } else { ItemKind::Files }
+            }
+            TreePurpose::Awaited(awaited) => {
+                owners.insert(Contents::name_of(&awaited.job));
+                ItemKind::Awaited
             }
             TreePurpose::Checkpoint(checkpoint) => {
                 owners.insert(Contents::name_of(&checkpoint.writer.job));
@@ -67,6 +76,11 @@ impl fmt::Display for Contents {
         // A sweep's jobs can share one folder, so a few names stand for all.
         let owners = Vec::from_iter(self.owners.iter().take(3).map(String::as_str)).join(", ");
         match &self.pod {
+            Some(pod) if self.kind == ItemKind::Log => write!(f, "the log of {owners} (pod {pod})"),
+            Some(pod) if self.kind == ItemKind::Files => write!(f, "the kept files of {owners} (pod {pod})"),
+            None if self.kind == ItemKind::Awaited => {
+                write!(f, "the outputs of {owners} that are still on a member")
+            }
             Some(pod) => write!(f, "the outputs of {owners} (pod {pod})"),
             None if matches!(self.kind, ItemKind::Dataset | ItemKind::Model) => f.write_str(&owners),
             None if self.kind == ItemKind::Checkpoint => write!(f, "a checkpoint of {owners}"),

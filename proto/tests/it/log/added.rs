@@ -10,6 +10,7 @@ mod faults;
 mod game_days;
 mod gpu_use;
 mod health;
+mod kept_files;
 mod lines;
 mod lines_13;
 mod outputs;

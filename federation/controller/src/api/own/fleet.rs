@@ -11,7 +11,7 @@ use muster_api::routes;
 use muster_core::State;
 use muster_kubeapi::access::{Action, Visibility};
 use muster_model::{Key, kinds, level};
-use muster_views::queues::{dependent, reserved, shown_job};
+use muster_views::queues::{dependent, reserved, shown_job, unheard};
 use muster_views::silence;
 
 use crate::api::access::authz;
@@ -64,7 +64,10 @@ pub async fn queue(call: &Call) -> Answered {
     });
     let reserved = reserved(&state, &visible, query.queue.as_deref(), &viewer);
     let dependent = dependent(&state, &visible, query.queue.as_deref(), &viewer);
-    let mut answer = Queue { waiting: queue.total, jobs: waiting.collect(), reserved, dependent };
+    let jobs: Vec<_> = waiting.collect();
+    let mut unheard = unheard(&state, &visible, query.queue.as_deref(), &viewer, now());
+    unheard.retain(|job| !jobs.iter().any(|waiting| waiting.job == job.job && waiting.kind == job.kind));
+    let mut answer = Queue { waiting: queue.total, jobs, reserved, dependent, unheard };
     if explains {
         answer = super::estimates::in_queue(call, &state, answer).await;
     }

@@ -63,6 +63,7 @@ impl<'a> StoreCall<'a> {
                 TreePurpose::Output(Output { member, .. }) | TreePurpose::Relay(Relay { member, .. }),
                 Caller::Member(caller),
             ) => member == caller,
+            (TreePurpose::Extra(extra), Caller::Member(caller)) => extra.output.member == *caller,
             (TreePurpose::Checkpoint(checkpoint), Caller::Member(caller)) => {
                 checkpoint.writer.member == *caller
             }

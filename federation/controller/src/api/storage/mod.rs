@@ -3,4 +3,5 @@
 pub mod caller;
 pub mod imports;
 pub mod manifests;
+mod results;
 pub mod versions;

@@ -16,7 +16,7 @@ use muster_model::{
 };
 
 use super::caller::{Caller, StoreCall};
-use super::manifests;
+use super::{manifests, results};
 use crate::api::http::call::{Call, check_level};
 use crate::api::http::refusal::{self, invalid};
 use crate::store::status_of;
@@ -29,13 +29,23 @@ const IMAGE_CHARS_MAX: usize = 256;
 pub async fn register(call: &Call, key: &Key, request: &RegisterRequest) -> Result<Model, Status> {
     check_request(key, request)?;
     let store = StoreCall::begin(&call.api.uploads, Caller::User(call), &key.namespace).await?;
-    let (tree, digest) = store.readable(&request.tree)?;
+    let (tree, mut digest) = store.readable(&request.tree)?;
+    let mut name = request.tree.clone();
+    let lineage = match &request.path {
+        Some(path) => {
+            let (root, lineage) = Box::pin(results::join(&store, &tree.purpose, path)).await?;
+            digest = root;
+            name = root.to_string();
+            Some(lineage)
+        }
+        None => origin(&store, &tree.purpose, request)?,
+    };
     let root = PackKey::new(&key.namespace, digest);
     let size_bytes = Box::pin(store.uploads.file_bytes(&root)).await.map_err(status_of)?;
     if size_bytes == 0 {
         return Err(invalid("tree", "the files are empty; name the folder that has the model"));
     }
-    if let TreePurpose::Output(output) = &tree.purpose {
+    if let (TreePurpose::Output(output), None) = (&tree.purpose, &request.path) {
         Box::pin(check_outputs(&store, &request.tree, output)).await?;
     }
     let metrics = request
@@ -52,10 +62,10 @@ pub async fn register(call: &Call, key: &Key, request: &RegisterRequest) -> Resu
             None
         },
         metrics: metrics.collect(),
-        lineage: origin(&store, &tree.purpose, request)?,
+        lineage,
         pipeline_run: Added(None),
     };
-    let new = RegisterModel { tree: request.tree.as_str().into(), content };
+    let new = RegisterModel { tree: name.into(), content };
     change(call, key, ModelStep::Register(Box::new(new))).await
 }
 
@@ -134,10 +144,9 @@ fn origin(
         (TreePurpose::Relay(_), _) => {
             Err(invalid("tree", "is a member's copy of a dataset; upload the folder"))
         }
-        (TreePurpose::Checkpoint(_), _) => Err(invalid(
-            "tree",
-            "is a checkpoint; fetch it with `muster outputs --checkpoint`, and register the folder",
-        )),
+        (TreePurpose::Checkpoint(_) | TreePurpose::Extra(_), _) => {
+            Err(invalid("tree", "is a part of a job's working folder; name the model's path within that"))
+        }
         (TreePurpose::Output(output), _) => {
             let lineage = lineage_of(&store.state, &Key::run(&output.job, output.epoch))?;
             Ok(Some(Lineage { inputs: output.inputs.data.clone(), ..lineage }))
@@ -147,7 +156,7 @@ fn origin(
     }
 }
 
-fn lineage_of(state: &State, run: &Key) -> Result<Lineage, Status> {
+pub(super) fn lineage_of(state: &State, run: &Key) -> Result<Lineage, Status> {
     let gone = || invalid("attempt", "its job was deleted; fetch the outputs, and register that folder");
     let record = state.load(run).ok_or_else(gone)?;
     let muster_model::Status::Run(run) = &record.status else { return Err(gone()) };

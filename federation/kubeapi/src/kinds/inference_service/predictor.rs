@@ -7,6 +7,7 @@ use super::merge::{merge, only};
 use super::model::{MODEL_FIELDS, Model, STORAGE_VARIABLE, models};
 use super::runtime::{self, SERVER};
 use crate::kinds::fields::at::{objects_in, set_default};
+use crate::manifests::surroundings;
 
 /// The label of all replicas, with the name of their InferenceService.
 pub const SERVICE_LABEL: &str = "serving.kserve.io/inferenceservice";
@@ -54,7 +55,13 @@ pub fn pod_template(service: &Value, model: Option<&ModelUse>) -> Value {
     if let Some(model) = model {
         annotations.insert(ModelUse::ANNOTATION.to_owned(), json!(format!("{model}:{MOUNT}")));
     }
-    json!({"metadata": {"labels": labels, "annotations": annotations}, "spec": pod_spec(service)})
+    let mut template =
+        json!({"metadata": {"labels": labels, "annotations": annotations}, "spec": pod_spec(service)});
+    // A changed template replaces all replicas, so services from before this annotation stay as they are.
+    if surroundings::is_asked(metadata) {
+        surroundings::complete(&mut template);
+    }
+    template
 }
 
 /// Returns a Pod like those of the service, for checks and plans.

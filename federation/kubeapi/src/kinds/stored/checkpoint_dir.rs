@@ -38,10 +38,12 @@ pub(super) fn read(
         Path::new(folder.text()).components().filter(|part| *part != Component::CurDir).collect();
     let mut faults = programs(object, templates).filter_map(|program| path_fault(&path, program));
     errors.extend(faults.next().map(|fault| folder.invalid(fault)));
-    if marker.is_set() && !is_file_name(marker.text()) {
-        errors.push(
-            marker.invalid("must be a file's name without a folder or a pattern, such as trainer_state.json"),
-        );
+    if marker.is_set()
+        && (marker.text().len() > PATH_BYTES_MAX || !marker.text().split('/').all(is_file_name))
+    {
+        errors.push(marker.invalid(
+            "must be a file's path within a save, without a pattern, such as trainer_state.json or weights/.metadata",
+        ));
     }
     let has_workdir = root.metadata("annotations", JobFiles::WORKDIR_ANNOTATION).some_text().is_some();
     let is_relative =
@@ -119,7 +121,7 @@ fn path_fault(path: &Path, program: &Value) -> Option<&'static str> {
 }
 
 fn is_file_name(name: &str) -> bool {
-    !matches!(name, "" | "." | "..") && name.len() <= NAME_BYTES_MAX && !name.contains(['/', '\0', '*'])
+    !matches!(name, "" | "." | "..") && name.len() <= NAME_BYTES_MAX && !name.contains(['\0', '*'])
 }
 
 /// A retry continues from the failed Job, whatever that one resumed from.

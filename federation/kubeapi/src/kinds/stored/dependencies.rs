@@ -88,16 +88,19 @@ fn awaited_job(word: &str, namespace: &str) -> Result<Key, String> {
     }
 }
 
-/// Parses `[NAME=]KIND/JOB`. The name is the job's by default.
+/// Parses `[NAME=]KIND/JOB[:PATH]`. The name is the job's by default.
 fn input(word: &str, namespace: &str) -> Result<Dependency, String> {
-    let (name, job) = word.split_once('=').map_or((None, word), |(name, job)| (Some(name), job));
+    let (named_job, path) = word.split_once(':').map_or((word, None), |(job, path)| (job, Some(path)));
+    let path = path.map(muster_model::result_path).transpose().map_err(|rule| format!("{word}: {rule}"))?;
+    let (name, job) = named_job.split_once('=').map_or((None, named_job), |(name, job)| (Some(name), job));
     let job = awaited_job(job, namespace)?;
     let name = name.unwrap_or(&job.name);
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     if name.is_empty() || !name.chars().all(is_plain) {
         return Err(format!("{word}: the input's name must consist of letters, digits, '-' and '_'"));
     }
-    Ok(Dependency { input: Some(name.into()), ..Dependency::new(job.clone(), Until::Success) })
+    let path = muster_model::Added(path.unwrap_or_default().into());
+    Ok(Dependency { input: Some(name.into()), path, ..Dependency::new(job.clone(), Until::Success) })
 }
 
 fn check(after: &[Dependency], own_name: &str) -> Result<(), String> {

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use muster_model::level::FILES;
+use muster_model::level::{FILES, KEPT_FILES};
 use muster_model::node_keys::{GPU_PRODUCT, NAME};
 use muster_model::{JobSpec, PartitionPolicy, PlacementChoice, PlacementSpec, Put, Spec};
 
@@ -24,8 +24,9 @@ pub fn downgrade(put: &mut Put, level: u32) -> Option<String> {
     }
     put.drop_image_below(level);
     put.drop_claims_below(level);
+    let warning = drop_keep_below(put, level);
     if level >= READING_LEVEL {
-        return None;
+        return warning;
     }
     let is_complete = match &mut put.spec {
         Spec::Job(job) => without_constraints(Arc::make_mut(job)),
@@ -43,6 +44,20 @@ pub fn downgrade(put: &mut Put, level: u32) -> Option<String> {
     (!is_complete).then(|| {
         "part of the required node affinity is ignored until `muster upgrade finish` has been run".to_owned()
     })
+}
+
+/// Lets a job run without its kept files while older replicas run. One with patterns is refused for its level instead.
+fn drop_keep_below(put: &mut Put, level: u32) -> Option<String> {
+    let Spec::Job(job) = &mut put.spec else { return None };
+    let keep = job.rules.files.as_ref()?.keep.as_ref()?;
+    if level >= KEPT_FILES || !keep.patterns.is_empty() {
+        return None;
+    }
+    let warning = keep.has_files.then(|| {
+        "only the files in $MUSTER_OUTPUT are stored until `muster upgrade finish` has been run".to_owned()
+    });
+    *Arc::make_mut(Arc::make_mut(job).rules.files.as_mut()?).keep = None;
+    warning
 }
 
 /// Moves the requirements that all terms share into the job's selector. Returns whether all of them could be kept.

@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use muster_model::{CheckpointDir, JobFiles, JobSpec, ModelUse, Outputs, Spec};
+use muster_model::{CheckpointDir, JobFiles, JobSpec, Keep, ModelUse, Outputs, Spec};
 use serde_json::Value;
 
-use super::checkpoint_dir;
 use super::model_uses::model_uses;
+use super::{checkpoint_dir, keep};
 use crate::field::FieldError;
 use crate::kinds::fields::at::At;
 
-pub(crate) const ANNOTATIONS: [&str; 8] = [
+pub(crate) const ANNOTATIONS: [&str; 9] = [
     JobFiles::WORKDIR_ANNOTATION,
     JobFiles::SETUP_ANNOTATION,
     JobFiles::OUTPUTS_ANNOTATION,
@@ -19,6 +19,7 @@ pub(crate) const ANNOTATIONS: [&str; 8] = [
     CheckpointDir::SETTLE_ANNOTATION,
     CheckpointDir::MARKER_ANNOTATION,
     CheckpointDir::RESUME_ANNOTATION,
+    Keep::ANNOTATION,
 ];
 /// The script is one argument, which Linux limits to 128 KiB, and each attempt carries it.
 const SETUP_BYTES_MAX: usize = 32 << 10;
@@ -95,10 +96,26 @@ fn read(object: &Value, templates: &[&str]) -> Result<Option<JobFiles>, Vec<Fiel
             errors.push(FieldError::not_supported(outputs.path, other, &["false", "if-supported", "true"]));
         }
     }
+    let wish = root.metadata("annotations", Keep::ANNOTATION);
+    match wish.some_text().map(keep::read) {
+        None => {}
+        Some(Ok(keep)) => add_keep(&mut files, keep),
+        Some(Err(rule)) => errors.push(wish.invalid(rule)),
+    }
     if !errors.is_empty() {
         return Err(errors);
     }
     Ok((files != JobFiles::default()).then_some(files))
+}
+
+/// Kept files leave a pod by the way of its outputs, and named ones matter as much as those.
+fn add_keep(files: &mut JobFiles, keep: Keep) {
+    if keep.patterns.is_empty() {
+        files.outputs.get_or_insert(Outputs::IfSupported);
+    } else {
+        files.outputs = Some(Outputs::Required);
+    }
+    *files.keep = Some(keep);
 }
 
 fn check_setup(setup: &At<'_>, object: &Value, templates: &[&str]) -> Option<FieldError> {

@@ -7,6 +7,7 @@ pub(super) mod container_defaults;
 mod dependencies;
 pub(super) mod downgrade;
 pub(super) mod job_files;
+mod keep;
 pub(super) mod kind;
 pub(super) mod managers;
 pub(super) mod model_uses;

@@ -14,6 +14,9 @@ spec:
   backoffLimitPerIndex: 2        # retries of each shard
   activeDeadlineSeconds: 86400   # the job fails if it runs longer
   template:
+    metadata:
+      # A user with a home, the variables of launchers, and a stop that reaches the program behind a script.
+      annotations: {muster.sh/surroundings: "true"}
     spec:
       restartPolicy: Never
       # The two security contexts satisfy the Pod Security level `restricted`.
@@ -25,3 +28,6 @@ spec:
         resources:
           limits: {nvidia.com/gpu: 1, cpu: 4, memory: 16Gi}   # for each pod
         securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+        volumeMounts: [{name: shm, mountPath: /dev/shm}]
+      # Data loaders and NCCL need more shared memory than a container's 64 MiB.
+      volumes: [{name: shm, emptyDir: {medium: Memory}}]

@@ -12,6 +12,9 @@ spec:
   pytorchReplicaSpecs:
     Master:
       template: &pod
+        metadata:
+          # A user with a home, and a stop that reaches the program behind a script.
+          annotations: {muster.sh/surroundings: "true"}
         spec:
           restartPolicy: Never
           # The two security contexts satisfy the Pod Security level `restricted`.

@@ -11,6 +11,9 @@ spec:
   backoffLimitPerIndex: 1        # a value that fails does not stop the others
   activeDeadlineSeconds: 86400   # the job fails if it runs longer
   template:
+    metadata:
+      # A user with a home, the variables of launchers, and a stop that reaches the program behind a script.
+      annotations: {muster.sh/surroundings: "true"}
     spec:
       restartPolicy: Never
       # The two security contexts satisfy the Pod Security level `restricted`.
@@ -27,3 +30,6 @@ spec:
         resources:
           limits: {nvidia.com/gpu: 1, cpu: 8, memory: 32Gi}   # for each pod
         securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+        volumeMounts: [{name: shm, mountPath: /dev/shm}]
+      # Data loaders and NCCL need more shared memory than a container's 64 MiB.
+      volumes: [{name: shm, emptyDir: {medium: Memory}}]

@@ -104,6 +104,7 @@ impl View {
                 is_relay: false,
             }),
             TreePurpose::Output(_) | TreePurpose::Checkpoint(_) => None,
+            TreePurpose::Extra(_) | TreePurpose::Awaited(_) => None,
         });
         if replace(&mut self.store.trees, key, copy) {
             self.gained_if(|view| view.is_tree_of_dataset(key));

@@ -89,6 +89,9 @@ impl fmt::Display for Rejected {
             Rejected::Claim(problem) => write!(f, "{problem}"),
             Rejected::Drained { .. } => f.write_str("is drained"),
             Rejected::Cordoned => f.write_str("is cordoned"),
+            Rejected::KeepsCrashing(nodes) => {
+                write!(f, "has {} on which the job's pods keep crashing", count(*nodes as u64, "Node"))
+            }
             Rejected::Quarantined(nodes) => write!(f, "has {} in quarantine", count(*nodes as u64, "Node")),
             Rejected::OldDriver { needed, nodes, found } => old_driver(f, *needed, *nodes, found),
             Rejected::AwaitsNodes(pool) => {

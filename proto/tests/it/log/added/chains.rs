@@ -45,7 +45,12 @@ fn chain_of_a_job() {
 
 #[test]
 fn joined_outputs() {
-    let gathered = Gathered { job_uid: uid(5), root: Some(ContentDigest([1; 32])), failure: "full".into() };
+    let gathered = Gathered {
+        job_uid: uid(5),
+        root: Some(ContentDigest([1; 32])),
+        failure: "full".into(),
+        path: Default::default(),
+    };
     check_command(
         Command::Tree(Box::new(TreeCommand::Gathered(gathered))),
         level::DEPENDENCIES,

@@ -47,6 +47,7 @@ fn upload_of_a_checkpoint() {
         changed_bytes: 6,
         failed_at: Some(at(7)),
         is_spare: true,
+        final_place: Default::default(),
     };
     let purpose = TreePurpose::Checkpoint(checkpoint);
     let open = OpenUpload {

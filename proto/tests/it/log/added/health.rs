@@ -21,6 +21,7 @@ fn hardware_and_records_of_a_member() {
         in_a_row: 4,
         check_due: Some(at(5)),
         passed: Some(at(6)),
+        crashes: Default::default(),
     });
     *status.hardware = Arc::new(Hardware {
         driver: Some(Driver { cuda: CudaVersion(12_040), version: "550".into() }),

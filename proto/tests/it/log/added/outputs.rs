@@ -9,7 +9,14 @@ use super::super::samples::{at, uid};
 use super::{check_command, check_spec, check_status};
 
 fn unstored() -> Unstored {
-    Unstored { member: MemberName::new("a"), folder: Some(1), kept: 2, lost: 3, message: "full".into() }
+    Unstored {
+        member: MemberName::new("a"),
+        folder: Some(1),
+        kept: 2,
+        lost: 3,
+        message: "full".into(),
+        retention: Default::default(),
+    }
 }
 
 #[test]
@@ -20,6 +27,7 @@ fn details_of_outputs() {
         log: "log".into(),
         left_out: "link".into(),
         is_kept: Added(false),
+        changed: Default::default(),
     };
     let output = Output {
         job: Key::job("team-a", "train"),

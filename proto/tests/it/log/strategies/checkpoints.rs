@@ -42,6 +42,7 @@ pub fn stored() -> Of<StoredCheckpoint> {
         changed_bytes: any::<u64>(),
         failed_at: option::of(time()),
         is_spare: any::<bool>(),
+        final_place: option::of(each!(FinalPlace { slot: text(), path: text() })).prop_map(Added),
     })
 }
 

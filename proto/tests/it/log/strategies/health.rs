@@ -50,6 +50,8 @@ pub fn records() -> Of<NodeHealth> {
         in_a_row: any::<u32>(),
         check_due: option::of(time()),
         passed: option::of(time()),
+        crashes: vec(each!(JobCrashes { job: uid(), count: any::<u32>(), is_barred: any::<bool>() }), 0..2)
+            .prop_map(Added),
     });
     vec(record.prop_map(Arc::new), 0..2).prop_map(NodeHealth::from).boxed()
 }

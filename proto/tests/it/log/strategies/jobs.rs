@@ -126,6 +126,7 @@ fn chain() -> Of<Chain> {
         until: one_of![Until::Success, Until::End, Until::Failure],
         input: option::of(text()),
         stage: one_of![DependencyStage::Open, DependencyStage::Gathering, DependencyStage::Met],
+        path: text().prop_map(Added),
     });
     let files = each!(InputFiles { tree: text(), bytes: any::<u64>() });
     let input =

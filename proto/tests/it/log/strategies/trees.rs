@@ -34,7 +34,8 @@ fn purpose() -> Of<TreePurpose> {
             serial: any::<u32>(),
             log: text(),
             left_out: text(),
-            is_kept: any::<bool>().prop_map(Added)
+            is_kept: any::<bool>().prop_map(Added),
+            changed: option::of(text()).prop_map(Added),
         })
         .prop_map(Added),
     });
@@ -42,6 +43,13 @@ fn purpose() -> Of<TreePurpose> {
         Just(TreePurpose::Folder),
         bucket.prop_map(TreePurpose::Bucket),
         relay.prop_map(TreePurpose::Relay),
+        each!(ExtraFiles {
+            output: output.clone(),
+            part: one_of![ExtraPart::Log, ExtraPart::Named, ExtraPart::Files]
+        })
+        .prop_map(TreePurpose::Extra),
+        each!(AwaitedOutputs { job: key(), job_uid: uid(), member: member(), epoch: epoch() })
+            .prop_map(TreePurpose::Awaited),
         output.prop_map(TreePurpose::Output),
         super::checkpoints::stored().prop_map(TreePurpose::Checkpoint),
     ]
@@ -66,6 +74,7 @@ fn unstored() -> Of<Unstored> {
         kept: any::<u32>(),
         lost: any::<u32>(),
         message: text(),
+        retention: duration().prop_map(Added),
     })
 }
 
@@ -97,8 +106,13 @@ pub fn command() -> Of<TreeCommand> {
         unstored: unstored()
     });
     prop_oneof![
-        each!(Gathered { job_uid: uid(), root: option::of(digest()), failure: text() })
-            .prop_map(TreeCommand::Gathered),
+        each!(Gathered {
+            job_uid: uid(),
+            root: option::of(digest()),
+            failure: text(),
+            path: text().prop_map(Added)
+        })
+        .prop_map(TreeCommand::Gathered),
         open.prop_map(TreeCommand::Open),
         key().prop_map(TreeCommand::Renew),
         commit.prop_map(TreeCommand::Commit),
@@ -115,6 +129,8 @@ pub fn job_files() -> Of<JobFiles> {
         setup: option::of(text()),
         outputs: option::of(one_of![Outputs::Required, Outputs::IfSupported]),
         checkpoint: option::of(super::checkpoints::dir()).prop_map(Added),
+        keep: option::of(each!(Keep { has_files: any::<bool>(), patterns: vec(text(), 0..3) }))
+            .prop_map(Added),
     })
 }
 

@@ -1,19 +1,20 @@
 //! Lists checkpoints, and converts members' uploads and reports to commands. Apply checks that the attempt is live.
 
 use bytes::Bytes;
-use muster_api::checkpoints::{CheckpointOrigin, CheckpointReport, CheckpointSlot};
+use muster_api::checkpoints::{CheckpointOrigin, CheckpointReport, CheckpointSlot, FinalCheckpoint};
 use muster_api::common::Success;
 use muster_api::files::{CheckpointItem, CheckpointList};
 use muster_api::routes;
 use muster_kubeapi::status::Status;
 use muster_model::{
-    CheckpointWriter, Epoch, MemberName, Object, ReportCheckpoints, SlotEnd, StoredCheckpoint, TimeMs,
-    TreeCommand,
+    Added, CheckpointWriter, Epoch, FinalPlace, MemberName, Object, ReportCheckpoints, SlotEnd,
+    StoredCheckpoint, TimeMs, TreeCommand, Uid, level, result_path,
 };
 
-use super::pod_outputs::{job_key, shortened};
+use super::pod_outputs::{is_slot, job_key, shortened};
 use super::trees::describe;
 use crate::api::http::call::{Call, parsed};
+use crate::api::http::refusal::invalid;
 use crate::api::http::respond::{self, Answered};
 use crate::api::own::job_names;
 use crate::api::storage::caller::{Caller, StoreCall, forbidden, json, parse_digest};
@@ -52,8 +53,20 @@ pub fn stored(
     origin: &CheckpointOrigin,
 ) -> Result<StoredCheckpoint, Status> {
     let began = now().max(call.state.time());
+    let place = origin.final_place.as_ref().filter(|_| call.state.feature_level() >= level::KEPT_FILES);
+    // Apply checks that the member may still store a final checkpoint.
+    let writer = match place.and(origin.job_uid.as_ref()) {
+        Some(uid) => named_writer(
+            call,
+            member,
+            &origin.slot,
+            uid.parse().map_err(|_| invalid("jobUid", "is no uid"))?,
+        )?,
+        None => writer(call, member, &origin.slot)?,
+    };
     Ok(StoredCheckpoint {
-        writer: writer(call, member, &origin.slot)?,
+        writer,
+        final_place: Added(place.map(final_place).transpose()?),
         written: TimeMs(began.0.saturating_sub(origin.age_ms)),
         began,
         changed_bytes: origin.changed_bytes,
@@ -70,24 +83,45 @@ fn writer(
     let is_over = || forbidden("the pod's attempt is over");
     let job = job_key(call, &slot.kind, &slot.job)?;
     let job_uid = call.state.get(&job).ok_or_else(is_over)?.meta.uid;
-    let writer =
-        CheckpointWriter { job, job_uid, epoch: Epoch(slot.epoch), member: member.clone(), slot: slot.slot };
+    let writer = named_writer(call, member, slot, job_uid)?;
     call.state.holder_of_writer(&writer).ok_or_else(is_over)?;
     Ok(writer)
 }
 
-async fn listed(
+fn named_writer(
+    call: &StoreCall<'_>,
+    member: &MemberName,
+    slot: &CheckpointSlot,
+    job_uid: Uid,
+) -> Result<CheckpointWriter, Status> {
+    let job = job_key(call, &slot.kind, &slot.job)?;
+    Ok(CheckpointWriter { job, job_uid, epoch: Epoch(slot.epoch), member: member.clone(), slot: slot.slot })
+}
+
+/// Clients make folders of both texts.
+fn final_place(place: &FinalCheckpoint) -> Result<FinalPlace, Status> {
+    let path = result_path(&place.path).map_err(|rule| invalid("finalPlace.path", rule))?;
+    if !is_slot(&place.slot) {
+        return Err(invalid("finalPlace.slot", "must be at most 253 letters, digits and '-'"));
+    }
+    Ok(FinalPlace { slot: place.slot.as_str().into(), path: path.into() })
+}
+
+pub async fn listed(
     call: &StoreCall<'_>,
     found: Vec<(&Object, &StoredCheckpoint)>,
 ) -> Result<CheckpointList, Status> {
     let mut items = Vec::new();
     for (object, checkpoint) in found {
+        let place = checkpoint.final_place.as_ref();
         items.push(CheckpointItem {
             slot: checkpoint.writer.slot,
             cluster: checkpoint.writer.member.to_string(),
             written: checkpoint.written.to_string(),
             is_suspect: checkpoint.failed_at.is_some(),
             tree: describe(call.store, object).await?,
+            final_place: place
+                .map(|place| FinalCheckpoint { slot: place.slot.to_string(), path: place.path.to_string() }),
         });
     }
     Ok(CheckpointList { items })

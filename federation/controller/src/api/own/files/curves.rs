@@ -10,7 +10,7 @@ use muster_api::routes;
 use muster_files::PackKey;
 use muster_kubeapi::status::Status;
 use muster_proto::federation::pb::outputs_request::{Curves, Part};
-use muster_views::curves::{Origin, Page, Place, origins};
+use muster_views::curves::{Origin, Page, Place, joined, origins};
 use tokio::time::{Instant, timeout_at};
 
 use super::{live, outputs};
@@ -69,7 +69,10 @@ pub async fn answer(call: &Call, namespace: &str, name: &str) -> Answered {
 impl Reader<'_> {
     async fn read(&self, origin: Origin) -> (PodCurves, Result<Selection, String>) {
         let read = match origin.place {
-            Place::Stored(root) => self.stored(PackKey::new(self.namespace, root)).await,
+            Place::Stored(roots) => {
+                let reads = roots.into_iter().map(|root| self.stored(PackKey::new(self.namespace, root)));
+                futures::future::try_join_all(reads).await.map(joined)
+            }
             Place::Running(position) => self.running(&self.mirrors[position]).await,
         };
         (origin.pod, read)

@@ -3,14 +3,15 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use muster_api::files::{OutputList, PodOutput, StoredTree};
+use muster_api::files::{OutputList, PodOutput, PodPart, StoredTree};
 use muster_api::jobs::JobQuery;
 use muster_api::routes;
 use muster_core::State;
 use muster_kubeapi::access::Action;
 use muster_kubeapi::status::{Reason, Status};
-use muster_model::{Key, Output, Uid, kinds};
+use muster_model::{ExtraPart, Key, Output, TreePurpose, Uid, kinds};
 
+use super::checkpoints;
 use super::trees::describe;
 use crate::api::http::call::Call;
 use crate::api::http::query;
@@ -39,6 +40,22 @@ pub async fn list(call: &Call, namespace: &str, name: &str) -> Answered {
     }
     // Shorter slots come first, so that indexes are in numerical order.
     list.items.sort_by_cached_key(|item| (item.slot.len(), item.slot.clone()));
+    let mut extras: Vec<_> = state.extras_of(&job).collect();
+    extras.sort_by_key(|(_, extra)| (Reverse(extra.output.order()), extra.part));
+    for (object, extra) in extras {
+        let part = match extra.part {
+            ExtraPart::Log => PodPart::Log,
+            ExtraPart::Named => PodPart::Named,
+            ExtraPart::Files => PodPart::Files,
+        };
+        list.extras.push(PodOutput {
+            part: Some(part),
+            ..item(&extra.output, describe(store_call.store, object).await?)
+        });
+    }
+    let mut finals = state.checkpoints_of(&job);
+    finals.retain(|(_, checkpoint)| checkpoint.final_place.is_set() && checkpoint.writer.job_uid == uid);
+    list.checkpoints = checkpoints::listed(&store_call, finals).await?.items;
     respond::answer(&routes::OUTPUTS, &list)
 }
 
@@ -71,6 +88,8 @@ fn item(output: &Output, tree: StoredTree) -> PodOutput {
         serial: output.details.serial,
         log: output.log_name().to_owned(),
         left_out: (!left_out.is_empty()).then(|| left_out.to_string()),
+        part: None,
+        changed: output.details.changed.as_deref().map(str::to_owned),
     }
 }
 
@@ -79,6 +98,9 @@ fn newest_uid(state: &State, job: &Key) -> Option<Uid> {
     if let Some(object) = state.load(job) {
         return Some(object.meta.uid);
     }
-    let outputs = state.outputs_of(job).map(|(_, output)| output);
-    outputs.max_by_key(|output| output.epoch).map(|output| output.job_uid)
+    let writers = state.trees_of(job).filter_map(|object| match &object.tree()?.purpose {
+        TreePurpose::Checkpoint(it) if it.final_place.is_set() => Some((it.writer.epoch, it.writer.job_uid)),
+        purpose => purpose.pod().map(|pod| (pod.epoch, pod.job_uid)),
+    });
+    writers.max().map(|(_, uid)| uid)
 }

@@ -7,17 +7,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use muster_api::common::Success;
-use muster_api::files::{OriginDetails, OutputOrigin, UnstoredReport};
+use muster_api::files::{OriginDetails, OutputOrigin, PodPart, UnstoredReport};
 use muster_core::State;
 use muster_files::{Content, Entry};
 use muster_kubeapi::status::{Reason, Status};
 use muster_kubeapi::validate::names;
 use muster_model::{
-    Added, Epoch, Inputs, JobFiles, Key, MemberName, Object, Output, OutputDetails, ReportUnstored,
-    TreeCommand, Unstored, kinds, level, mutant,
+    Added, AwaitedOutputs, DurationMs, Epoch, ExtraFiles, ExtraPart, Inputs, JobFiles, Key, MemberName,
+    Object, Output, OutputDetails, ReportUnstored, TreeCommand, TreePurpose, Unstored, kinds, level, mutant,
 };
 
-use crate::api::http::call::parsed;
+use crate::api::http::call::{check_level, parsed};
 use crate::api::http::refusal::invalid;
 use crate::api::storage::caller::{StoreCall, forbidden, json};
 use crate::api::storage::manifests;
@@ -26,16 +26,47 @@ use crate::api::storage::versions::inputs_of;
 const NO_ROOM: u16 = 507;
 const GONE: u16 = 410;
 
-/// Returns the origin of outputs in its stored form.
-pub async fn output(
+/// Returns the purpose of a pod's upload.
+pub async fn purpose(
     call: &StoreCall<'_>,
     member: &MemberName,
     origin: &OutputOrigin,
-) -> Result<Output, Status> {
+) -> Result<TreePurpose, Status> {
+    let output = output(call, member, origin).await?;
+    let part = match origin.details.as_ref().and_then(|details| details.part) {
+        None => return Ok(TreePurpose::Output(output)),
+        Some(PodPart::Log) => ExtraPart::Log,
+        Some(PodPart::Named) => ExtraPart::Named,
+        Some(PodPart::Files) => ExtraPart::Files,
+    };
+    check_level(level::KEPT_FILES, call.state.feature_level())?;
+    if let Some(dataset) = forbidding_dataset(call, &output.job) {
+        return Err(Status::new(
+            Reason::Forbidden,
+            format!("the job reads the dataset {dataset}, whose allowedRegions exclude the hub's store"),
+        ));
+    }
+    Ok(TreePurpose::Extra(ExtraFiles { output, part }))
+}
+
+/// Names a dataset of a job that must not be in the store. The job's files may be copies of it.
+fn forbidding_dataset(call: &StoreCall<'_>, job: &Key) -> Option<Arc<str>> {
+    let object = call.state.get(job)?;
+    let names = object.job()?.spec.datasets(call.state.placement_of(object));
+    let places = call.store.config.places();
+    names.into_iter().find(|name| {
+        let dataset = call.state.get(&Key::new(kinds::DATASET, call.namespace, name));
+        let is_forbidden =
+            dataset.and_then(|it| it.dataset()).is_some_and(|it| !it.spec.allows_store(&places));
+        is_forbidden && !mutant!(kept_files_ignore_regions)
+    })
+}
+
+/// Returns the origin of outputs in its stored form.
+async fn output(call: &StoreCall<'_>, member: &MemberName, origin: &OutputOrigin) -> Result<Output, Status> {
     let OutputOrigin { kind, job, epoch, slot, pod, exit_code, details } = origin;
     let job = job_key(call, kind, job)?;
-    let is_plain = slot.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
-    if !is_plain || slot.is_empty() || slot.len() > names::SUBDOMAIN_MAX {
+    if slot.is_empty() || !is_slot(slot) {
         return Err(invalid("output.slot", "must be 1 to 253 letters, digits and '-'"));
     }
     if let Some(rule) = names::dns_subdomain(pod).first() {
@@ -43,11 +74,12 @@ pub async fn output(
     }
     let is_meant =
         |job: &&Arc<Object>| details.as_ref().is_none_or(|it| it.job_uid == job.meta.uid.to_string());
-    let object =
-        call.state.get(&job).filter(is_meant).ok_or_else(|| forbidden("the pod's attempt is over"))?;
+    let object = call.state.get(&job).filter(is_meant);
+    let awaited = details.as_ref().and_then(|it| call.state.awaited_outputs(&job, &it.job_uid, member));
+    let job_uid = object.map(|object| object.meta.uid).or(awaited.map(|awaited| awaited.job_uid));
     let mut output = Output {
         job,
-        job_uid: object.meta.uid,
+        job_uid: job_uid.ok_or_else(|| forbidden("the pod's attempt is over"))?,
         epoch: Epoch(*epoch),
         member: member.clone(),
         slot: slot.as_str().into(),
@@ -56,7 +88,7 @@ pub async fn output(
         inputs: Added::default(),
         details: Added::default(),
     };
-    if call.state.feature_level() >= level::MODELS {
+    if let Some(object) = object.filter(|_| call.state.feature_level() >= level::MODELS) {
         output.inputs = Added(inputs(&call.state, object, &output));
     }
     if call.state.feature_level() >= level::KEPT_OUTPUTS {
@@ -70,6 +102,11 @@ pub async fn output(
         output.details.name = obsolete_name(call, &output, files).await?;
     }
     Ok(output)
+}
+
+/// Whether a text is safe as the name of a folder, or empty.
+pub fn is_slot(slot: &str) -> bool {
+    slot.len() <= names::SUBDOMAIN_MAX && slot.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
 }
 
 /// Returns the name of the largest earlier outputs that these files make obsolete. Without one, the store is still full.
@@ -96,8 +133,8 @@ pub async fn count_unstored(call: &StoreCall<'_>, member: &MemberName, body: &[u
     let report: UnstoredReport = parsed(body)?;
     let job = job_key(call, &report.kind, &report.job)?;
     let object = call.state.load(&job).filter(|object| object.meta.uid.to_string() == report.job_uid);
-    let object = object
-        .ok_or_else(|| Status { code: GONE, ..Status::new(Reason::NotFound, "the job was deleted") })?;
+    let Some(object) = object else { return Box::pin(count_of_deleted(call, member, &job, &report)).await };
+    let has_retention = call.state.feature_level() >= level::AWAITED_OUTPUTS;
     let cluster = call.state.get(&Key::cluster(member.as_str())).and_then(|object| object.cluster());
     let unstored = Unstored {
         member: member.clone(),
@@ -105,6 +142,7 @@ pub async fn count_unstored(call: &StoreCall<'_>, member: &MemberName, body: &[u
         kept: report.kept,
         lost: report.lost,
         message: shortened(&report.message),
+        retention: Added(if has_retention { call.store.config.retention(true) } else { DurationMs(0) }),
     };
     let mut records = object.job().into_iter().flat_map(|job| &job.missing_outputs);
     let known = records.find(|record| record.unstored.is_of_same_agent(&unstored));
@@ -115,6 +153,22 @@ pub async fn count_unstored(call: &StoreCall<'_>, member: &MemberName, body: &[u
         call.propose(TreeCommand::Unstored(report)).await?;
     } else if known.is_none() && unstored.pods() > 0 {
         return Err(forbidden("the pod's attempt is over"));
+    }
+    Ok(json(&Success::new()))
+}
+
+/// Lets an agent go on while the outputs of a deleted job are awaited, and ends that wait once it has none left.
+async fn count_of_deleted(
+    call: &StoreCall<'_>,
+    member: &MemberName,
+    job: &Key,
+    report: &UnstoredReport,
+) -> Result<Bytes, Status> {
+    if call.state.awaited_outputs(job, &report.job_uid, member).is_none() {
+        return Err(Status { code: GONE, ..Status::new(Reason::NotFound, "the job was deleted") });
+    }
+    if report.kept == 0 {
+        call.remove(AwaitedOutputs::key(job, &report.job_uid, member)).await?;
     }
     Ok(json(&Success::new()))
 }
@@ -145,6 +199,7 @@ fn stored_details(details: &OriginDetails) -> OutputDetails {
         log: shortened(log),
         left_out: shortened(&details.left_out),
         is_kept: Added(details.is_kept),
+        changed: Added(details.changed.as_deref().map(shortened)),
     }
 }
 

@@ -102,9 +102,7 @@ async fn purpose(call: &StoreCall<'_>, request: &UploadRequest) -> Result<TreePu
     match (call.caller, &request.output, &request.relay_of) {
         (Caller::User(_), None, None) => Ok(TreePurpose::Folder),
         (Caller::User(_), ..) => Err(forbidden("only members may set output or relayOf")),
-        (Caller::Member(member), Some(origin), None) => {
-            pod_outputs::output(call, member, origin).await.map(TreePurpose::Output)
-        }
+        (Caller::Member(member), Some(origin), None) => pod_outputs::purpose(call, member, origin).await,
         (Caller::Member(member), None, Some(digest)) => {
             Ok(TreePurpose::Relay(Relay { digest: parse_digest("relayOf", digest)?, member: member.clone() }))
         }

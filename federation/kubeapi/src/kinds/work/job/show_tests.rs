@@ -47,6 +47,7 @@ fn missing_outputs_are_a_condition_and_a_status() {
             kept: 1,
             lost: 0,
             message: "no room".into(),
+            retention: Default::default(),
         },
         since: NOW,
         epoch: muster_model::Epoch(1),
