@@ -343,6 +343,7 @@ impl Agent {
             News::PodChanged { pod, seen } => self.pod_changed(pod, seen)?,
             News::OutputsDone { pod, is_stored, warning } => self.outputs_done(pod, is_stored, warning)?,
             News::ProgramExited { pod, code, reply } => self.program_exited(pod, code, reply),
+            News::OutputsFetched { pod, code, reply } => self.outputs_fetched(pod, code, reply),
             News::Note(note) => self.send_note(note),
             News::PodDetail { pod, detail } => self.take_detail(pod, detail)?,
             News::StartWarnings { pod, warnings } => self.warn_of_start(pod, &warnings),

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use muster_member_machine::{Input, Observation, PodId};
-use muster_model::{CapacityChange, DataReport, Epoch};
+use muster_model::{CapacityChange, DataReport, DesiredAttempt, Epoch, EventSeverity, Key, Uid};
 use muster_proto::federation::AttemptDocuments;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
@@ -66,6 +66,12 @@ pub(crate) enum News {
     },
     /// A Pod's program has exited, and its helper keeps the files until the reply says whether the outputs are stored.
     ProgramExited {
+        pod: PodId,
+        code: Option<i32>,
+        reply: tokio::sync::mpsc::Sender<bool>,
+    },
+    /// The outputs have left a Pod, and its helper keeps the working folder until the reply.
+    OutputsFetched {
         pod: PodId,
         code: Option<i32>,
         reply: tokio::sync::mpsc::Sender<bool>,
@@ -171,6 +177,29 @@ struct Newest {
     of: BTreeMap<Subject, (u64, News)>,
 }
 
+/// Records Events of one attempt's job.
+#[derive(Clone)]
+pub(crate) struct JobEvents {
+    pub events: Events,
+    pub job: Key,
+    pub uid: Uid,
+    pub epoch: Epoch,
+}
+
+impl JobEvents {
+    pub(crate) fn note(&self, severity: EventSeverity, reason: &'static str, message: String) {
+        let note = muster_member_machine::Note {
+            job: self.job.clone(),
+            uid: self.uid,
+            epoch: self.epoch,
+            reason,
+            message,
+            severity,
+        };
+        self.events.tell(News::Note(note));
+    }
+}
+
 impl Events {
     pub(crate) fn new() -> (Events, Inbox) {
         let (sender, from_hub) = mpsc::channel(EVENTS_MAX);
@@ -182,6 +211,11 @@ impl Events {
     pub(crate) async fn hear(&self, event: Event) {
         // The loop ends before the sessions do.
         let _ = self.from_hub.send(event).await;
+    }
+
+    /// Returns the way to the Events of an attempt's job.
+    pub(crate) fn of(&self, attempt: &DesiredAttempt) -> JobEvents {
+        JobEvents { events: self.clone(), job: attempt.job.clone(), uid: attempt.uid, epoch: attempt.epoch }
     }
 
     /// Posts a local update. Never waits.
@@ -245,7 +279,7 @@ impl News {
             News::Notice(_) => Subject::Notice,
             News::Data(_) => Subject::Data,
             News::OutputsDone { pod, .. } => Subject::Outputs(*pod),
-            News::ProgramExited { pod, .. } => Subject::Exit(*pod),
+            News::ProgramExited { pod, .. } | News::OutputsFetched { pod, .. } => Subject::Exit(*pod),
             News::Note(note) => Subject::Note(note.epoch, note.reason),
             News::Renewed => Subject::Certificate,
         }

@@ -54,6 +54,7 @@ mod session;
 pub mod shim;
 mod spot;
 mod state_folder;
+mod stopping;
 mod store;
 mod strikes;
 mod tls;

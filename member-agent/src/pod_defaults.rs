@@ -1,4 +1,5 @@
-//! The variables that a pod gets from its site and from its namespace's MLflow server. The pod's own values win.
+//! The variables that a pod gets from its site, for its launchers, and for its runs in MLflow and W&B. The pod's own values
+//! win.
 //!
 //! Those values may come from Secrets that arrive late, so the defaults are added anew for each try to start the pod.
 
@@ -16,6 +17,7 @@ use crate::backend::{PodSpec, Variables};
 /// The tag that is the same for a pod and those that replace it.
 const WORK_TAG: &str = "muster.work";
 const RUN_VARIABLE: &str = "MLFLOW_RUN_ID";
+const WANDB_RUN_VARIABLE: &str = "WANDB_RUN_ID";
 /// The longest delay that a server can cause to a start.
 const PATIENCE: Duration = Duration::from_secs(5);
 
@@ -25,6 +27,8 @@ pub(crate) struct PodDefaults {
     site: Arc<BTreeMap<String, String>>,
     /// The tags of the pod's runs.
     tags: BTreeMap<&'static str, String>,
+    /// The id of the W&B run that the pod and its replacements share.
+    wandb_run: Option<String>,
     has_hang_timeout: bool,
 }
 
@@ -41,11 +45,12 @@ impl PodDefaults {
             ("muster.member", member.to_string()),
         ]);
         tags.extend(start.index.map(|index| ("muster.index", index.to_string())));
-        // Completions without an index cannot tell whose work they continue.
-        if (start.index.is_some() || attempt.spec.has_one_pod()) && attempt.spec.rules.serving.is_none() {
-            tags.insert(WORK_TAG, format!("{}/{}", attempt.job_uid(), start.index.unwrap_or(0)));
-        }
-        PodDefaults { site, tags, has_hang_timeout: attempt.spec.rules.hang_timeout.is_some() }
+        let work = attempt.spec.work_of(start.index);
+        tags.extend(work.map(|index| (WORK_TAG, format!("{}/{index}", attempt.job_uid()))));
+        // W&B drops the steps that a run already has, so a job that starts from zero is better off with a new one.
+        let continues = attempt.spec.checkpoint_dir().is_some() || attempt.checkpoint.is_some();
+        let wandb_run = work.filter(|_| continues).map(|index| format!("{}-{index}", attempt.job_uid()));
+        PodDefaults { site, tags, wandb_run, has_hang_timeout: attempt.spec.rules.hang_timeout.is_some() }
     }
 
     /// Adds the variables. Returns a warning if an earlier pod's run cannot be continued.
@@ -68,9 +73,29 @@ impl PodDefaults {
                 variables.set_default("PYTHONUNBUFFERED", "1");
             }
         }
+        if pod.has_surroundings() {
+            self.add_for_program(pod);
+        }
         let uri = pod.documents.mlflow_uri.clone()?;
         let error = self.track(&uri, pod.program_variables()?).await.err()?;
         Some(format!("the pod starts without continuing an earlier MLflow run: {error}"))
+    }
+
+    fn add_for_program(&self, pod: &mut PodSpec) {
+        let gpus = pod.identity.gpus.len();
+        let Some(mut variables) = pod.program_variables() else { return };
+        if gpus > 1 {
+            variables.set_default("PET_NPROC_PER_NODE", &gpus.to_string());
+        }
+        match (variables.get(WANDB_RUN_VARIABLE), &self.wandb_run) {
+            // This is how a user asks for a new run in each pod. W&B itself refuses an empty id.
+            (Some(own), Some(_)) if own.is_empty() => variables.remove(WANDB_RUN_VARIABLE),
+            (None, Some(run)) => {
+                variables.set_default(WANDB_RUN_VARIABLE, run);
+                variables.set_default("WANDB_RESUME", "allow");
+            }
+            _ => {}
+        }
     }
 
     async fn track(&self, uri: &str, mut variables: Variables<'_>) -> Result<(), Error> {

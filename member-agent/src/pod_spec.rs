@@ -58,6 +58,8 @@ pub(crate) fn spec(
         setup: files.setup_prefix(),
         outputs: files.outputs,
         checkpoint: files.checkpoint.as_ref().map(|dir| backend::PodCheckpoint::new(&template, &dir.path)),
+        series: start.attempt.spec.work_of(start.index).map(|index| format!("{}-{index}", identity.job_uid)),
+        keep: (*files.keep).clone(),
     });
     Ok(PodSpec {
         id,

@@ -317,7 +317,13 @@ mod tests {
         let pod = PodId { epoch: Epoch(1), serial: 0 };
         let mut worker = PodWorker::new(backend, pod, id.clone(), events, Arc::default());
         let workdir = Some(state.path().join("absent"));
-        let files = Some(backend::PodFiles { workdir, setup: Vec::new(), outputs: None, checkpoint: None });
+        let files = Some(backend::PodFiles {
+            workdir,
+            setup: Vec::new(),
+            outputs: None,
+            checkpoint: None,
+            ..Default::default()
+        });
         worker.start(Box::new(PodSpec { files, ..spec(&id) })).await;
         assert!(matches!(inbox.next().await, Heard::Here(News::StartWaits { reason: DATA_MISSING, .. })));
         worker.call_waiting(Call::Fail("the cache is full".to_owned())).await;

@@ -430,6 +430,7 @@ mod tests {
             signal: None,
             reason: ExitReason::Error,
             message: String::new(),
+            is_orderly: false,
         };
         let container = |name: &str, state| ContainerStatus {
             name: name.to_owned(),

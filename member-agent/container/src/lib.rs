@@ -29,6 +29,8 @@ pub use cgroup::{Cgroup, CgroupDoor, Limits};
 pub use jail::{Jail, LastLink, Parents, Place};
 pub use mount::bind_file_read_only;
 pub use probe::probe;
+pub use root::CHANGES_FOLDER;
 pub use spec::{Container, FolderMode, Mount, Privileges, Program, Root, Source, User};
 pub use start::{StartError, create, join};
+pub use user::user_variables;
 pub use user_ids::UserIds;

@@ -21,6 +21,8 @@ use crate::mount::{NO_DEVICES, READ_ONLY, Tree, set_attributes};
 use crate::{Cgroup, Container, FolderMode, Jail, LastLink, Mount, Parents, Root, Source, UserIds};
 use crate::{hooks, kernel_folders};
 
+/// The folder with a container's changes to its image, within its own folder.
+pub const CHANGES_FOLDER: &str = "upper";
 const NONE: Option<&str> = None;
 
 /// Makes the container's tree this process's root. `folder` is an absolute path that only this container uses.
@@ -41,6 +43,10 @@ pub(crate) fn enter(
     }
     if container.user_ids == UserIds::One {
         let _has_no_apt = keep_apt_root(&root);
+    }
+    if let Some(home) = &container.spare_home {
+        // The variables USER and HOME serve most programs as well.
+        let _has_no_table = crate::user::enrol(&root, &container.user, home);
     }
     kernel_folders::mount_all(&root, &path, cgroup)?;
     for device in &container.devices.device_nodes {
@@ -75,7 +81,7 @@ fn mount_overlay(root: &Root, folder: &Path) -> io::Result<()> {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
-    for name in ["upper", "work", "root"] {
+    for name in [CHANGES_FOLDER, "work", "root"] {
         fs::create_dir_all(folder.join(name))?;
     }
     // All options must fit one page, and cannot hold every character, so they have only short paths.
@@ -84,7 +90,7 @@ fn mount_overlay(root: &Root, folder: &Path) -> io::Result<()> {
     let own = format!("/proc/self/fd/{}", own.as_raw_fd());
     // Without `volatile`, the end of a container would wait until the whole disk is flushed.
     let options = format!(
-        "userxattr,volatile,lowerdir={},upperdir={own}/upper,workdir={own}/work",
+        "userxattr,volatile,lowerdir={},upperdir={own}/{CHANGES_FOLDER},workdir={own}/work",
         root.layers.join(":")
     );
     Ok(mount(

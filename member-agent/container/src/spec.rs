@@ -20,6 +20,9 @@ pub struct Container {
     pub privileges: Privileges,
     /// Mounted folders whose content is given to its user.
     pub owned: Vec<PathBuf>,
+    /// The home for a user who has no writable one. With it, a user whom the image does not list also gets a name.
+    #[serde(default)]
+    pub spare_home: Option<PathBuf>,
 }
 
 /// The unpacked image below a container's own changes.

@@ -13,7 +13,7 @@ use nix::sys::signal::Signal;
 use nix::sys::stat::{Mode, umask};
 
 use crate::terminal::Terminal;
-use crate::user::Account;
+use crate::user::{Account, user_variables};
 use crate::{Capabilities, Cgroup, Container, Privileges, Program, UserIds, root, seccomp};
 
 /// Why a program was not executed.
@@ -98,6 +98,11 @@ fn confine(container: &Container, account: &Account, program: &Program) -> Resul
     let (name, arguments) = program.argv.split_first().context("it has no command")?;
     let mut command = Command::new(name);
     command.args(arguments).env_clear().env("HOME", &account.home).envs(program.env.iter().cloned());
+    if let Some(spare_home) = &container.spare_home {
+        let get = |name: &str| command.get_envs().find(|(known, _)| *known == name)?.1.map(ToOwned::to_owned);
+        let added = user_variables(get, spare_home);
+        command.envs(added);
+    }
     Ok(command)
 }
 

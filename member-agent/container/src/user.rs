@@ -1,19 +1,23 @@
 //! Finds a container's user in its image, and makes this process that user.
 
-use std::fs;
-use std::io::{self, Read};
+use std::ffi::OsString;
+use std::fs::{self, File, Permissions};
+use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd};
-use std::os::unix::fs::{MetadataExt, lchown};
-use std::path::Path;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown};
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
+use nix::fcntl::OFlag;
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::prctl;
 use nix::sys::stat::{SFlag, fstat};
-use nix::unistd::{Gid, fchown, isatty, setgroups, setresgid, setresuid};
+use nix::unistd::{AccessFlags, Gid, access, fchown, geteuid, isatty, setgroups, setresgid, setresuid};
 
-use crate::{Jail, User};
+use crate::{Jail, LastLink, Parents, User};
 
+/// The name of a user whom the image does not list.
+const NAMELESS: &str = "muster";
 const TABLE_BYTES_MAX: u64 = 16 << 20;
 
 /// A user with everything that the image says about it.
@@ -100,6 +104,46 @@ impl Account {
         }
         Ok(())
     }
+}
+
+/// Returns the variables that give this process a name and a writable home. `get` reads those that it has.
+///
+/// Python asks `USER` before `/etc/passwd`, and libraries keep their caches below `HOME`.
+pub fn user_variables(
+    get: impl Fn(&str) -> Option<OsString>,
+    spare_home: &Path,
+) -> Vec<(&'static str, OsString)> {
+    let mut added = Vec::new();
+    if get("USER").is_none_or(|name| name.is_empty()) {
+        let passwd = fs::read_to_string("/etc/passwd").unwrap_or_default();
+        let entry = row(&passwd, &geteuid().to_string());
+        added.push(("USER", entry.map_or(NAMELESS, |fields| fields[0]).into()));
+    }
+    // A home that does not exist yet serves if the user can create it.
+    let home = PathBuf::from(get("HOME").unwrap_or_default());
+    let existing = home.ancestors().find(|folder| folder.exists());
+    let is_writable = existing.is_some_and(|folder| access(folder, AccessFlags::W_OK).is_ok());
+    if !is_writable {
+        added.push(("HOME", spare_home.into()));
+    }
+    added
+}
+
+/// Adds a user to the `/etc/passwd` of a container's root, unless it is listed. ssh, git and sudo refuse to work without.
+pub(crate) fn enrol(root: &Jail, user: &User, home: &Path) -> Result<()> {
+    let passwd = table(root, "/etc/passwd");
+    let Account { uid, gid, .. } = Account::find(user, &passwd, &table(root, "/etc/group"))?;
+    if row(&passwd, &uid.to_string()).is_some() {
+        return Ok(());
+    }
+    let name = if uid == 0 { "root" } else { NAMELESS };
+    let separator = if passwd.is_empty() || passwd.ends_with('\n') { "" } else { "\n" };
+    let place = root.resolve(Path::new("etc/passwd"), LastLink::Follow, Parents::Create(0o755))?;
+    // The image may have a pipe there.
+    let mut file =
+        File::from(place.open(OFlag::O_WRONLY | OFlag::O_APPEND | OFlag::O_CREAT | OFlag::O_NONBLOCK)?);
+    file.set_permissions(Permissions::from_mode(0o644))?;
+    Ok(writeln!(file, "{separator}{name}:x:{uid}:{gid}::{}:/bin/sh", home.display())?)
 }
 
 /// An image need not have the file.

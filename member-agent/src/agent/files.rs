@@ -61,12 +61,36 @@ impl FileAgent for BackendLink {
     }
 
     fn program_exited(&self, pod: String, code: Option<i32>) -> BoxFuture<'_, bool> {
+        self.ask(&pod, |pod, reply| News::ProgramExited { pod, code, reply })
+    }
+
+    fn outputs_fetched(&self, pod: String, code: Option<i32>) -> BoxFuture<'_, ()> {
+        self.ask(&pod, |pod, reply| News::OutputsFetched { pod, code, reply }).map(drop).boxed()
+    }
+
+    fn warn(&self, pod: String, warning: String) {
+        if let Some(pod) = parse_id(&pod) {
+            self.events.tell(News::StartWarnings { pod, warnings: vec![warning] });
+        }
+    }
+}
+
+impl BackendLink {
+    fn ask(
+        &self,
+        pod: &str,
+        news: impl FnOnce(PodId, mpsc::Sender<bool>) -> News,
+    ) -> BoxFuture<'static, bool> {
         let (reply, mut answer) = mpsc::channel(1);
-        if let Some(pod) = backend::PodId::parse(&pod).as_ref().and_then(machine_id) {
-            self.events.tell(News::ProgramExited { pod, code, reply });
+        if let Some(pod) = parse_id(pod) {
+            self.events.tell(news(pod, reply));
         }
         async move { answer.recv().await.unwrap_or(false) }.boxed()
     }
+}
+
+fn parse_id(pod: &str) -> Option<PodId> {
+    machine_id(&backend::PodId::parse(pod)?)
 }
 
 impl Files {
@@ -80,9 +104,9 @@ impl Files {
         let (store, route) = connection;
         let cache = Cache::open(data, config.entry.as_ref().and_then(|entry| entry.cache_bytes));
         let state = std::path::absolute(&config.state).unwrap_or_else(|_| config.state.clone());
-        let checkpoints = Checkpoints::new(&state, backend.clone(), store.clone(), events.clone());
         let trees = Trees::new(cache, store.clone());
-        let outputs = Outputs::new(&state, backend, store, trees.clone(), events.clone());
+        let outputs = Outputs::new(&state, backend.clone(), store.clone(), trees.clone(), events.clone());
+        let checkpoints = Checkpoints::new(&state, backend, store, outputs.keeper(), events.clone());
         Files {
             trees,
             outputs,
@@ -110,6 +134,9 @@ impl Files {
     pub(super) fn watch_program(&self, pod: PodId, containers: &[ContainerStatus]) {
         let mut main = containers.iter().filter(|container| !container.init);
         let Some(ContainerState::Ended(end)) = main.next().map(|program| &program.state) else { return };
+        if end.is_orderly {
+            self.checkpoints.ended_in_order(pod);
+        }
         // Otherwise the pod's own end follows at once, and says more.
         if main.any(|other| matches!(other.state, ContainerState::Running { .. })) {
             self.checkpoints.program_exited(pod, end.code);
@@ -153,7 +180,8 @@ impl Agent {
             .filter(|view| view.attempt.spec.has_outputs() && !self.files.outputs.holds(view.id));
         let view = readable
             .find(|view| *view.attempt.job.namespace == *request.namespace && view.name() == request.pod);
-        let answer = view.map(|view| self.files.readers.ask(&view, request.part, &self.backend));
+        let cache = self.files.trees.cache.root();
+        let answer = view.map(|view| self.files.readers.ask(&view, request.part, &self.backend, cache));
         self.answers.begin(Purpose::Outputs, outbox, request.request, async move |reply| {
             reply.send(answer.ok_or_else(Readers::not_running)?.await?).await;
             Ok(())
@@ -169,6 +197,17 @@ impl Agent {
         let task = tokio::spawn(async move {
             checkpoint.await;
             let _backend_gave_up = reply.send(outputs.await.unwrap_or(false)).await;
+        });
+        self.files.exits.insert(pod, AbortOnDropHandle::new(task));
+    }
+
+    /// Stores the changed files of a Pod's working folder, while its helper still runs.
+    pub(super) fn outputs_fetched(&mut self, pod: PodId, code: Option<i32>, reply: mpsc::Sender<bool>) {
+        let Some(view) = self.machine.pod(pod).filter(|view| view.pod.is_live()) else { return };
+        let Some(changes) = self.files.outputs.store_changes_in_place(&view, code) else { return };
+        let task = tokio::spawn(async move {
+            changes.await;
+            drop(reply);
         });
         self.files.exits.insert(pod, AbortOnDropHandle::new(task));
     }

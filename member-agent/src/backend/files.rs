@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use futures::future::BoxFuture;
 use muster_files::RemoteTree;
+use muster_files::live::Pruning;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -39,10 +40,12 @@ pub struct TreeName {
 }
 
 /// A folder of a pod that the agent reads in place.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PodFolder {
     Checkpoint,
     Outputs,
+    /// The folder in which the program started, without its checkpoint folder and what this leaves out.
+    Work(Pruning),
 }
 
 /// The agent, as a backend with [`muster_model::Capability::DirectFiles`] needs it.
@@ -53,6 +56,12 @@ pub trait FileAgent: Send + Sync {
 
     /// Lets the agent read the folders of a pod whose program has exited. Returns whether it has stored the outputs.
     fn program_exited(&self, pod: String, code: Option<i32>) -> BoxFuture<'_, bool>;
+
+    /// Lets the agent read the pod's working folder, once its outputs are safe.
+    fn outputs_fetched(&self, pod: String, code: Option<i32>) -> BoxFuture<'_, ()>;
+
+    /// Tells a pod's job that its start differs from the usual one.
+    fn warn(&self, pod: String, warning: String);
 }
 
 impl PodCheckpoint {

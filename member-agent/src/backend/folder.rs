@@ -9,7 +9,7 @@ use super::error::BackendError;
 use super::pod::PodId;
 use crate::file_tree;
 use crate::shim::durable::{self, Durability};
-use crate::shim::spec::{SPEC_FILE, WORK_FOLDER};
+use crate::shim::spec::SPEC_FILE;
 
 /// Prefix of folders that are being removed. No pod id starts with a dot.
 const REMOVED_PREFIX: &str = ".removed-";
@@ -41,11 +41,6 @@ impl PodFolders {
         self.root.join(pod.as_str())
     }
 
-    /// The working folder inside a pod's folder.
-    pub(crate) fn work(&self, pod: &PodId) -> PathBuf {
-        self.of(pod).join(WORK_FOLDER)
-    }
-
     /// The folder of a pod that was started here.
     pub(crate) fn existing(&self, pod: &PodId) -> Result<PathBuf, BackendError> {
         let dir = self.of(pod);
@@ -64,7 +59,7 @@ impl PodFolders {
     /// Makes the folder and writes its spec durably.
     pub(crate) fn create(&self, pod: &PodId, spec: &impl serde::Serialize) -> Result<PathBuf, BackendError> {
         let dir = self.of(pod);
-        fs::create_dir_all(self.work(pod)).map_err(system("make the pod's folder"))?;
+        fs::create_dir_all(&dir).map_err(system("make the pod's folder"))?;
         durable::write_json(&dir, SPEC_FILE, spec, Durability::Synced).map_err(system("write spec.json"))?;
         File::open(&self.root).and_then(|root| root.sync_all()).map_err(system("sync the folder of pods"))?;
         Ok(dir)

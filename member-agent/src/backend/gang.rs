@@ -34,10 +34,17 @@ pub(super) fn own_variables(gang: &Gang, peers: &[(String, u16)]) -> BTreeMap<St
 }
 
 /// Returns the gang variables under PyTorch's names, as defaults that the template can override.
-pub(super) fn torch_variables(own: &BTreeMap<String, String>) -> BTreeMap<String, String> {
-    let torch = ["RANK", "WORLD_SIZE", "LOCAL_RANK", "LOCAL_WORLD_SIZE", "MASTER_ADDR", "MASTER_PORT"];
-    let known = torch.iter().filter_map(|name| {
-        own.get(&format!("MUSTER_{name}")).map(|value| ((*name).to_owned(), value.clone()))
+///
+/// A pod with several GPUs runs several processes, so it has no local rank of its own. Lightning would take `LOCAL_RANK`
+/// as the sign that a launcher has started the others, and wait for them for ever.
+pub(super) fn torch_variables(own: &BTreeMap<String, String>, gpus: usize) -> BTreeMap<String, String> {
+    let mut names = vec![("NODE_RANK", "RANK")];
+    names.extend(["RANK", "WORLD_SIZE", "MASTER_ADDR", "MASTER_PORT"].map(|name| (name, name)));
+    if gpus <= 1 {
+        names.extend(["LOCAL_RANK", "LOCAL_WORLD_SIZE"].map(|name| (name, name)));
+    }
+    let known = names.into_iter().filter_map(|(name, source)| {
+        own.get(&format!("MUSTER_{source}")).map(|value| (name.to_owned(), value.clone()))
     });
     known.collect()
 }

@@ -84,7 +84,7 @@ pub trait Backend: Send + Sync {
     /// pod is not taken for another reason.
     fn start(&self, pod: PodSpec) -> BoxFuture<'_, Result<Started, BackendError>>;
 
-    /// Sends SIGTERM to all of a pod's processes, and SIGKILL after the grace period. Returns when the request is
+    /// Sends SIGTERM to a pod's programs, and SIGKILL after the grace period. Returns when the request is
     /// accepted, not when the pod has ended. Also resolves an unknown pod state.
     fn stop(&self, pod: PodId, stop: Stop) -> BoxFuture<'_, Result<(), BackendError>>;
 

@@ -88,7 +88,7 @@ pub struct GpuAccess {
 }
 
 /// The files that travel with a pod. They apply to its first container.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PodFiles {
     /// The agent's copy of the working folder, complete before the pod starts. The pod gets a writable copy of its own.
     pub workdir: Option<PathBuf>,
@@ -97,11 +97,20 @@ pub struct PodFiles {
     /// Whether the pod gets a folder for outputs, and may run if nothing can collect them.
     pub outputs: Option<Outputs>,
     pub checkpoint: Option<PodCheckpoint>,
+    /// A name that the pod shares with those that replace it, and with no other.
+    pub series: Option<String>,
+    /// The changed files of the working folder that the agent reads at the pod's end.
+    pub keep: Option<muster_model::Keep>,
 }
 
 impl PodSpec {
     pub(crate) fn checkpoint(&self) -> Option<&PodCheckpoint> {
         self.files.as_ref()?.checkpoint.as_ref()
+    }
+
+    /// Whether Muster has written its template, which then asks for the surroundings of a machine of its own.
+    pub(crate) fn has_surroundings(&self) -> bool {
+        self.template["metadata"]["annotations"][muster_model::Surroundings::ANNOTATION] == "true"
     }
 
     /// Returns the address at which a command of this pod reaches the pod with this rank.

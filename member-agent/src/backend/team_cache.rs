@@ -4,6 +4,7 @@ use std::path::Path;
 use std::{fs, io};
 
 use muster_model::JobFiles;
+use serde_json::Value;
 
 use super::pod::PodSpec;
 use super::variables::Variables;
@@ -62,6 +63,18 @@ fn point_tools(variables: &mut Variables<'_>, folder: &str) {
     for (name, tool) in TOOLS {
         variables.set_default(name, &format!("{folder}/{tool}"));
     }
+}
+
+/// Names the subfolder for a container's user, because tools fail on another user's files. Where that user's number is
+/// unknown, the image stands for it: its user rarely changes between its tags.
+pub(crate) fn folder_of(user: Option<u64>, container: &Value) -> String {
+    if let Some(user) = user {
+        return format!("user-{user}");
+    }
+    let image = container["image"].as_str().unwrap_or_default();
+    let (registry, tagged) = image.rsplit_once('/').unwrap_or(("", image));
+    let name = tagged.split([':', '@']).next().unwrap_or_default();
+    format!("image-{:08x}", crc32c::crc32c(format!("{registry}/{name}").as_bytes()))
 }
 
 /// Deletes a folder by way of another name, because tools trust an entry of their cache that is only half there.

@@ -7,7 +7,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::{fs, io};
 
-use muster_model::{ContentDigest, DataCopy, HeldCopy, Key, kinds};
+use muster_model::{ContentDigest, DataCopy, HeldCopy, Key, kinds, mutant};
 
 use super::folder::{DataFolder, DataId};
 use super::manifest::hash;
@@ -72,6 +72,9 @@ impl Receipt {
 }
 
 /// Returns the copy of a tree at this place. The receipt of changed files is removed, so that no pod gets them.
+///
+/// A changed download is deleted too, or it would be in the way of the next one for good. A folder that is younger than
+/// its receipt stays, because a person has put it there.
 pub(super) fn tree_copy(root: &DataFolder, id: &DataId) -> io::Result<Option<HeldCopy>> {
     for entry in fs::read_dir(root.manifests(id)).into_iter().flatten().flatten() {
         let digest = entry.file_name().to_str().and_then(|name| name.parse::<ContentDigest>().ok());
@@ -79,7 +82,15 @@ pub(super) fn tree_copy(root: &DataFolder, id: &DataId) -> io::Result<Option<Hel
         if Receipt::of(&root.files(id))? == receipt {
             return Ok(Some(receipt.held(id, digest)));
         }
+        let created = fs::metadata(root.files(id))?.created().ok();
+        let is_download = created <= entry.metadata()?.modified().ok();
         fs::remove_file(entry.path())?;
+        if is_download && !mutant!(changed_downloads_stay) {
+            tracing::warn!(dataset = ?id, "the copy was changed, and is deleted so that it is fetched again");
+            let trash = root.temporary();
+            fs::rename(root.files(id), &trash)?;
+            file_tree::remove(&trash)?;
+        }
     }
     Ok(None)
 }

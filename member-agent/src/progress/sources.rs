@@ -60,7 +60,7 @@ impl Sources {
             let folders = folders
                 .iter()
                 .filter(|(_, exists)| *exists && has_files)
-                .map(|(which, _)| Place::Folder(*which, None));
+                .map(|(which, _)| Place::Folder(which.clone(), None));
             for place in logs.chain(folders) {
                 sources.push(Source { backend: backend.clone(), pod: pod.id.clone(), place, seen: None });
             }
@@ -114,7 +114,7 @@ impl Source {
                     Some(folder) => folder,
                     None => self
                         .backend
-                        .open_folder(self.pod.clone(), *which)
+                        .open_folder(self.pod.clone(), which.clone())
                         .await
                         .map_err(|error| error.to_string())?,
                 };

@@ -217,7 +217,7 @@ fn program_environment(pid: i32) -> io::Result<Vec<(OsString, OsString)>> {
 }
 
 /// Reads a process's initial environment. If the process has overwritten it, the result is used as is.
-fn environment_of(pid: i32) -> io::Result<Vec<(OsString, OsString)>> {
+pub(crate) fn environment_of(pid: i32) -> io::Result<Vec<(OsString, OsString)>> {
     let bytes = fs::read(format!("/proc/{pid}/environ"))?;
     let pairs = bytes.split(|byte| *byte == 0).filter_map(|entry| {
         let equals = entry.iter().position(|byte| *byte == b'=').filter(|at| *at > 0)?;
@@ -236,9 +236,11 @@ fn command(
 ) -> io::Result<(Option<Starter>, Command)> {
     let (program, arguments) =
         ask.argv.split_first().ok_or_else(|| io::Error::other("a command is needed"))?;
-    // Values from Secrets are not in the spec, so copy them from the container's process.
-    let mut env = place.env.clone();
-    env.extend(container.env.iter().map(|(name, value)| (name.into(), value.into())));
+    // The program's own variables win: they have the values from Secrets, and what a setup script has changed. The spec
+    // helps out if the program has overwritten them, as one does that sets its title.
+    let mut env: Vec<(OsString, OsString)> =
+        container.env.iter().map(|(name, value)| (name.into(), value.into())).collect();
+    env.extend(place.env.iter().cloned());
     env.push((MARK_VARIABLE.into(), ask.mark.clone().into()));
     if ask.tty && !container.env.contains_key("TERM") {
         env.push(("TERM".into(), "xterm".into()));

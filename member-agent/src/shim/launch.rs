@@ -25,7 +25,7 @@ use super::processes::signal_all;
 use super::record::{ExitReason, ExitRecord, ShimRecord};
 use super::spec::{EXIT_FILE, LOCK_FILE, SHIM_FILE, ShimSpec};
 use super::supervisor::{Supervisor, TooLate};
-use super::{sandbox, user, volumes};
+use super::{neighbours, sandbox, user, volumes};
 
 /// Status bytes that the shim sends to the launcher over the ready pipe.
 const STARTED: u8 = b'S';
@@ -165,6 +165,7 @@ fn start(parts: Parts) -> Result<Option<Supervisor>, ShimError> {
     }
     volumes::prepare(&spec, &confidential)?;
     sandbox::prepare(&spec, isolation)?;
+    neighbours::keep_apart(&spec, isolation)?;
     if let Some(uid) = spec.containers.iter().find_map(|container| container.user) {
         user::prepare(uid, &spec.datasets).map_err(ShimError::system("prepare the pod for its user"))?;
     }

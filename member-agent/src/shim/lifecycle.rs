@@ -209,7 +209,15 @@ impl ContainerEnd {
         let code = code.or(signal.map(|signal| 128 + signal));
         let reason = if code == Some(0) { ExitReason::Completed } else { ExitReason::Error };
         let started_at_ms = Some(started_at_ms);
-        ContainerEnd { started_at_ms, finished_at_ms, code, signal, reason, message: String::new() }
+        ContainerEnd {
+            started_at_ms,
+            finished_at_ms,
+            code,
+            signal,
+            reason,
+            message: String::new(),
+            is_orderly: false,
+        }
     }
 }
 

@@ -32,6 +32,7 @@ pub mod log_line;
 mod log_pump;
 mod log_writer;
 mod mounts;
+mod neighbours;
 pub(crate) mod processes;
 pub mod protocol;
 pub mod record;

@@ -17,6 +17,7 @@ use std::os::fd::RawFd;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
 
+use muster_model::Surroundings;
 use nix::errno::Errno;
 use nix::libc;
 
@@ -34,7 +35,7 @@ pub(crate) struct MountPlan {
 }
 
 enum Step {
-    /// Enters a new mount namespace with private propagation.
+    /// Enters a new mount namespace. The machine's later mounts, such as those of an automounter, still arrive in it.
     Detach,
     Folder(CString),
     File(CString),
@@ -48,6 +49,8 @@ enum Step {
     },
     Memory(CString),
     ReadOnly(CString),
+    /// Makes a folder in memory read-only, but not the mounts in it.
+    Seal(CString),
     /// Makes this the root.
     Enter(CString),
     /// Changes to this working folder.
@@ -94,7 +97,7 @@ impl Step {
             Step::Detach => {
                 // SAFETY: no memory is passed.
                 check(unsafe { libc::unshare(libc::CLONE_NEWNS) })?;
-                mount(None, c"/", None, libc::MS_REC | libc::MS_PRIVATE, None)
+                mount(None, c"/", None, libc::MS_REC | libc::MS_SLAVE, None)
             }
             Step::Folder(path) => {
                 // SAFETY: the path is a C string that outlives the call.
@@ -113,6 +116,13 @@ impl Step {
                 mount(Some(c"tmpfs"), at, Some(c"tmpfs"), libc::MS_NOSUID, Some(SHADOW_OPTIONS))
             }
             Step::ReadOnly(at) => read_only(at),
+            Step::Seal(at) => mount(
+                None,
+                at,
+                None,
+                libc::MS_REMOUNT | libc::MS_BIND | libc::MS_NOSUID | libc::MS_RDONLY,
+                None,
+            ),
             Step::Enter(root) => enter(root),
             // SAFETY: the path is a C string that outlives the call.
             Step::Into(path) => check(unsafe { libc::chdir(path.as_ptr()) }),
@@ -128,7 +138,7 @@ impl Step {
             }
             Step::Bind { from, at } => format!("mount {} at {}", text(from), text(at)),
             Step::Memory(at) => format!("mount memory at {}", text(at)),
-            Step::ReadOnly(at) => format!("make {} read-only", text(at)),
+            Step::ReadOnly(at) | Step::Seal(at) => format!("make {} read-only", text(at)),
             Step::Enter(root) => format!("make {} the root", text(root)),
             Step::Into(path) => format!("enter the working folder {}", text(path)),
         }
@@ -229,6 +239,12 @@ impl Planner {
         for target in targets.iter().filter(|target| target.spec.read_only) {
             let at = self.inside(&target.path())?;
             self.steps.push(Step::ReadOnly(at));
+        }
+        // A new folder at the top would look like one of the machine, and vanish with the pod.
+        let mut at_top = targets.iter().filter(|target| target.existing == Path::new("/")).peekable();
+        if at_top.peek().is_some() && at_top.all(|target| target.spec.target == Path::new(Surroundings::ROOT))
+        {
+            self.steps.push(Step::Seal(c_path(&self.root)?));
         }
         self.steps.push(Step::Enter(c_path(&self.root)?));
         self.steps.push(Step::Into(c_path(working_dir)?));

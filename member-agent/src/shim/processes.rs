@@ -30,6 +30,11 @@ pub(crate) fn signal_all(isolation: Isolation, signal: Signal) {
     }
 }
 
+/// Whether `/proc` belongs to this PID namespace. Otherwise its ids mean nothing here.
+pub(crate) fn has_own_proc() -> bool {
+    fs::read_link("/proc/self").is_ok_and(|link| link.to_str() == Some(&getpid().to_string()))
+}
+
 /// Collects one ended child, whichever it is.
 pub(crate) fn reap_one() -> Reaped {
     let mut status = 0;
@@ -68,8 +73,6 @@ pub(crate) struct Remains {
 impl Remains {
     /// Creates an empty tracker for a pod's containers.
     pub(crate) fn of(spec: &ShimSpec, isolation: Isolation) -> Remains {
-        let own_proc =
-            || fs::read_link("/proc/self").is_ok_and(|link| link.to_str() == Some(&getpid().to_string()));
         let entry = |name: &str, env: &BTreeMap<String, String>| {
             env.get(name).map(|value| format!("{name}={value}")).unwrap_or_default()
         };
@@ -78,7 +81,7 @@ impl Remains {
         };
         Remains {
             marks: spec.containers.iter().map(marks).collect(),
-            can_look: isolation == Isolation::Subreaper || own_proc(),
+            can_look: isolation == Isolation::Subreaper || has_own_proc(),
             ended: Vec::new(),
         }
     }

@@ -88,6 +88,9 @@ pub struct ContainerEnd {
     pub reason: ExitReason,
     /// Human-readable details. Empty if the reason suffices.
     pub message: String,
+    /// Whether a stop ended it without killing a program, so that no file is likely to be half written.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_orderly: bool,
 }
 
 /// Why a pod ended.

@@ -26,6 +26,8 @@ pub const CONTAINERS_FILE: &str = "containers.json";
 pub const WORK_FOLDER: &str = "work";
 /// The folder for the pod's outputs.
 pub const OUTPUTS_FOLDER: &str = "outputs";
+/// The folder that takes the place of the two above in a pod that Muster has written, or a link to it.
+pub const SURROUNDINGS_FOLDER: &str = "muster";
 /// The folder of the pod's volumes.
 pub const VOLUMES_FOLDER: &str = "volumes";
 /// The folder for files that Muster redirects, and deletes at the pod's end.
@@ -101,6 +103,15 @@ pub struct ShimSpec {
     /// The folders of its datasets and its cache, which stay visible to a pod with its own user.
     #[serde(default)]
     pub datasets: Vec<PathBuf>,
+    /// The folders that its commands may not change, if they run without images.
+    #[serde(default)]
+    pub read_only: Vec<PathBuf>,
+    /// Whether such commands get a `/dev/shm` of their own.
+    #[serde(default)]
+    pub has_own_shared_memory: bool,
+    /// A folder for temporary files, which the shim creates and removes.
+    #[serde(default)]
+    pub temporary: Option<PathBuf>,
     /// The containers of a Deployment's replica. Other pods have none.
     #[serde(default)]
     pub servers: Vec<super::server::Server>,
@@ -167,7 +178,7 @@ pub enum VolumeKind {
     Folder,
     /// In a tmpfs.
     Memory {
-        /// The size limit. `None` uses the kernel's default.
+        /// The size limit. With `None`, only the pod's memory limits it.
         limit_bytes: Option<u64>,
     },
     /// Files of ConfigMaps, Secrets and the downward API, in memory that only the pod sees.

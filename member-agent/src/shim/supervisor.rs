@@ -1,6 +1,7 @@
 //! The loop of a shim: wait for input, deadline first, then everything else, until nothing of the pod is left.
 
 mod requests;
+mod stop;
 
 use std::fs::File;
 use std::path::Path;
@@ -9,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 
+use self::stop::Stop;
 use super::clock::{Clock, ClockReading, SystemClock};
 use super::confidential::Confidential;
 use super::control::ControlServer;
@@ -26,6 +28,7 @@ use super::record::{ContainerEnd, ContainerStatus, ExitReason, ExitRecord};
 use super::spec::{CONTAINERS_FILE, EXIT_FILE, SOCKET_FILE, SPEC_FILE, ShimSpec};
 use super::streams::Input;
 use super::wakes::Wakes;
+use crate::stopping::LOOK_AGAIN_MS;
 
 /// How often SIGKILL is repeated while something is left: a fork may have raced the last one.
 const KILL_AGAIN_MS: u16 = 20;
@@ -63,17 +66,6 @@ pub(crate) struct Supervisor {
     wakes: Wakes,
     /// Held, never read: its release says that the shim is gone.
     _lock: File,
-}
-
-/// A stop in progress.
-struct Stop {
-    /// `None` if the pod finished by itself and only its sidecars are being stopped.
-    reason: Option<StopReason>,
-    message: String,
-    kill_at_boot_ms: u64,
-    /// Whether SIGTERM went out.
-    terminated: bool,
-    killed: bool,
 }
 
 /// The fence deadline came before anything was executed.
@@ -140,10 +132,11 @@ impl Supervisor {
             self.enforce_deadline(now);
             self.enforce_grace(now);
             self.collect(now);
+            self.advance_stop(now);
             // Check after reaping, so that a pod that finished in time counts as completed even if the shim runs late.
             self.enforce_active_deadline(now);
             if signals.iter().any(|signal| [Signal::SIGTERM, Signal::SIGINT].contains(signal)) {
-                self.begin_stop(StopReason::Stopped, "", now.boot_ms.saturating_add(self.spec.grace_ms));
+                self.begin_stop(StopReason::Stopped, "", now, self.spec.grace_ms);
             }
             self.answer_requests();
             self.let_sidecars_go(now);
@@ -155,6 +148,7 @@ impl Supervisor {
         // Only the exit record remains. Arm the timers so that a shim frozen before writing it is resumed.
         self.wakes.arm(Some(in_ms(0)));
         let logged = self.finish_logs();
+        super::neighbours::remove_temporary(&self.spec);
         let record = self.exit_record(logged);
         self.persist(&record);
     }
@@ -163,7 +157,9 @@ impl Supervisor {
         let busy = self.is_killing() || !self.remains.is_empty();
         // Keep the timers armed while killing, so that a frozen shim is resumed.
         self.wakes.arm(if busy { Some(in_ms(KILL_AGAIN_MS)) } else { self.next_check() });
-        self.wakes.wait(self.control.descriptors(), busy.then_some(KILL_AGAIN_MS))
+        let seeks_orphans = self.stop.as_ref().is_some_and(Stop::is_lingering);
+        let timeout_ms = if busy { Some(KILL_AGAIN_MS) } else { seeks_orphans.then_some(LOOK_AGAIN_MS) };
+        self.wakes.wait(self.control.descriptors(), timeout_ms)
     }
 
     /// Returns the next time at which a timed action is due.
@@ -194,9 +190,8 @@ impl Supervisor {
             Err(NotStarted::TooLate) => return Err(TooLate),
             Err(NotStarted::Refused { code, message }) => {
                 let reason = ExitReason::StartError;
-                let (code, signal, started_at_ms) = (Some(code), None, None);
-                let finished_at_ms = now.real_ms;
-                let end = ContainerEnd { started_at_ms, finished_at_ms, code, signal, reason, message };
+                let exited = ContainerEnd::of_process(now.real_ms, now.real_ms, Some(code), None);
+                let end = ContainerEnd { started_at_ms: None, reason, message, ..exited };
                 self.life.ended(index, end, now.boot_ms, true);
             }
         }
@@ -218,64 +213,17 @@ impl Supervisor {
         let due = self.deadline.as_mut().map_or(Due::Nothing, |deadline| deadline.check(now));
         match due {
             Due::Nothing => {}
-            Due::Terminate => self.begin_stop(StopReason::Fenced, "", u64::MAX),
-            Due::Kill => self.begin_stop(StopReason::Fenced, "", now.boot_ms),
+            // The deadline itself says when SIGKILL is due.
+            Due::Terminate => self.begin_stop(StopReason::Fenced, "", now, u64::MAX),
+            Due::Kill => self.begin_stop(StopReason::Fenced, "", now, 0),
         }
     }
 
     /// The pod's own deadline, which restarts of its containers do not move.
     fn enforce_active_deadline(&mut self, now: ClockReading) {
         if self.stop.is_none() && self.overdue_at_boot_ms.is_some_and(|at| now.boot_ms >= at) {
-            let kill_at_boot_ms = now.boot_ms.saturating_add(self.spec.grace_ms);
-            self.begin_stop(StopReason::PodDeadlineExceeded, OVERDUE, kill_at_boot_ms);
+            self.begin_stop(StopReason::PodDeadlineExceeded, OVERDUE, now, self.spec.grace_ms);
         }
-    }
-
-    fn enforce_grace(&mut self, now: ClockReading) {
-        if let Some(stop) = &mut self.stop
-            && now.boot_ms >= stop.kill_at_boot_ms
-        {
-            stop.killed = true;
-            signal_all(self.isolation, Signal::SIGKILL);
-        }
-    }
-
-    /// Sends SIGTERM on the first stop request. Later requests can only advance SIGKILL, and a fence overrides the
-    /// earlier reason.
-    fn begin_stop(&mut self, reason: StopReason, message: &str, kill_at_boot_ms: u64) {
-        match &mut self.stop {
-            Some(stop) => {
-                stop.kill_at_boot_ms = stop.kill_at_boot_ms.min(kill_at_boot_ms);
-                if reason == StopReason::Fenced && !self.life.is_over() {
-                    stop.reason = Some(reason);
-                }
-                if !std::mem::replace(&mut stop.terminated, true) {
-                    signal_all(self.isolation, Signal::SIGTERM);
-                }
-            }
-            None if self.life.is_over() => {}
-            None => {
-                let (reason, message) = (Some(reason), message.to_owned());
-                self.stop = Some(Stop { reason, message, kill_at_boot_ms, terminated: true, killed: false });
-                signal_all(self.isolation, Signal::SIGTERM);
-            }
-        }
-    }
-
-    /// Once the main containers have ended their sidecars get SIGTERM and the pod's grace.
-    fn let_sidecars_go(&mut self, now: ClockReading) {
-        if self.stop.is_some() || !self.life.is_over() || self.life.pids().next().is_none() {
-            return;
-        }
-        let kill_at_boot_ms = now.boot_ms.saturating_add(self.spec.grace_ms);
-        self.stop = Some(Stop {
-            reason: None,
-            message: String::new(),
-            kill_at_boot_ms,
-            terminated: true,
-            killed: false,
-        });
-        signal_all(self.isolation, Signal::SIGTERM);
     }
 
     fn collect(&mut self, now: ClockReading) {
@@ -290,6 +238,7 @@ impl Supervisor {
 
     fn ended(&mut self, pid: i32, status: std::process::ExitStatus, now: ClockReading) {
         use std::os::unix::process::ExitStatusExt;
+        self.stop.iter_mut().for_each(|stop| stop.reaped(status));
         let Some(index) = self.life.by_pid(pid) else { return };
         self.inputs[index] = None;
         self.control.let_go(index);
@@ -297,6 +246,9 @@ impl Supervisor {
         let mut end = ContainerEnd::of_process(started_at_ms, now.real_ms, status.code(), status.signal());
         if let Some(causes) = self.causes[index].take() {
             causes.complete(&mut end);
+        }
+        if let Some(stop) = self.stop.as_mut().filter(|stop| stop.is_lingering()) {
+            return stop.held_ends.push((index, end));
         }
         self.life.ended(index, end, now.boot_ms, self.stop.is_none());
         if !self.life.is_over() && self.stop.is_none() {
@@ -317,10 +269,8 @@ impl Supervisor {
     }
 
     fn is_killing(&self) -> bool {
-        match &self.stop {
-            Some(stop) => stop.killed || (self.life.is_over() && self.life.pids().next().is_none()),
-            None => self.life.is_over() && self.life.pids().next().is_none(),
-        }
+        let has_only_leftovers = self.life.is_over() && self.life.pids().next().is_none();
+        has_only_leftovers || self.stop.as_ref().is_some_and(|stop| stop.killed)
     }
 
     /// Writes changed container statuses for the agent. A failed write is retried on the next call.

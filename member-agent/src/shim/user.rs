@@ -9,12 +9,13 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::{PermissionsExt, lchown};
 use std::path::{Path, PathBuf};
 
+use muster_model::Surroundings;
 use nix::mount::{MsFlags, mount};
 use nix::sys::prctl;
 use nix::sys::stat::{Mode, umask};
 use nix::unistd::{Gid, Uid, setfsgid, setfsuid, setgid, setgroups, setuid};
 
-use super::spec::{OUTPUTS_FOLDER, SCRATCH_FOLDER, VOLUMES_FOLDER, WORK_FOLDER};
+use super::spec::{OUTPUTS_FOLDER, SCRATCH_FOLDER, SURROUNDINGS_FOLDER, VOLUMES_FOLDER, WORK_FOLDER};
 
 const NONE: Option<&str> = None;
 
@@ -41,9 +42,13 @@ impl Drop for FileAccess {
 pub(crate) fn prepare(uid: u32, datasets: &[PathBuf]) -> io::Result<()> {
     setgroups(&[])?;
     umask(Mode::from_bits_truncate(0o022));
-    for folder in [WORK_FOLDER, OUTPUTS_FOLDER, SCRATCH_FOLDER, VOLUMES_FOLDER].map(Path::new) {
+    let plain = [WORK_FOLDER, OUTPUTS_FOLDER, SCRATCH_FOLDER, VOLUMES_FOLDER].map(PathBuf::from);
+    let surroundings =
+        [Surroundings::WORKDIR, Surroundings::OUTPUT, Surroundings::HOME, Surroundings::TEMPORARY];
+    for folder in plain.into_iter().chain(surroundings.map(|name| Path::new(SURROUNDINGS_FOLDER).join(name)))
+    {
         if folder.exists() {
-            give(folder, uid)?;
+            give(&folder, uid)?;
         }
     }
     let pod = std::env::current_dir()?;

@@ -27,8 +27,9 @@ pub(crate) fn prepare(spec: &ShimSpec, confidential: &Confidential) -> Result<()
         match volume.kind {
             VolumeKind::Folder => {}
             VolumeKind::Memory { limit_bytes } => {
-                let size = limit_bytes.map(|bytes| format!(",size={bytes}")).unwrap_or_default();
-                mount_memory(&folder, &format!("mode=0777{size}"))?;
+                // The kernel's default is half of the machine's memory.
+                let size = limit_bytes.map_or_else(|| "100%".to_owned(), |bytes| bytes.to_string());
+                mount_memory(&folder, &format!("mode=0777,size={size}"))?;
             }
             VolumeKind::Files => fill(volume, &folder, confidential)?,
         }
@@ -68,7 +69,7 @@ fn make_folder(folder: &Path) -> Result<(), ShimError> {
     fs::create_dir_all(folder).map_err(ShimError::file("make", folder))
 }
 
-fn mount_memory(folder: &Path, options: &str) -> Result<(), ShimError> {
+pub(super) fn mount_memory(folder: &Path, options: &str) -> Result<(), ShimError> {
     let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
     mount(Some("tmpfs"), folder, Some("tmpfs"), flags, Some(options))
         .map_err(ShimError::system("mount a volume in memory"))

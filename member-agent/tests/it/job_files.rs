@@ -39,6 +39,7 @@ async fn a_failing_pod_works_on_its_own_copy_and_leaves_outputs() {
         setup,
         outputs: Some(Outputs::Required),
         checkpoint: None,
+        ..PodFiles::default()
     };
     let script = "echo $WORD >> input; cat $MUSTER_WORKDIR/input; cp input $MUSTER_OUTPUT/result; \
                   ln -s $MUSTER_OUTPUT/result $MUSTER_OUTPUT/latest; exit 3";
@@ -52,8 +53,13 @@ async fn a_failing_pod_works_on_its_own_copy_and_leaves_outputs() {
 #[tokio::test]
 async fn a_link_in_place_of_the_output_folder_is_not_followed() {
     let world = ProcessWorld::new();
-    let files =
-        PodFiles { workdir: None, setup: Vec::new(), outputs: Some(Outputs::Required), checkpoint: None };
+    let files = PodFiles {
+        workdir: None,
+        setup: Vec::new(),
+        outputs: Some(Outputs::Required),
+        checkpoint: None,
+        ..PodFiles::default()
+    };
     let script = "touch private && rmdir $MUSTER_OUTPUT && ln -s $PWD $MUSTER_OUTPUT && echo linked";
     let (log, outputs) = run(&world, script, files).await;
     assert_eq!(log, "linked\n");
@@ -75,6 +81,7 @@ async fn a_namespaces_own_user_can_write_both_folders() {
         setup: Vec::new(),
         outputs: Some(Outputs::Required),
         checkpoint: None,
+        ..PodFiles::default()
     };
     let script = "id -u >> input; cp input $MUSTER_OUTPUT/result; mkdir -m 777 $MUSTER_OUTPUT/open";
     let (log, outputs) = run(&world, script, files).await;

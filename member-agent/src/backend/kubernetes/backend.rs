@@ -22,7 +22,7 @@ use super::documents::ClusterDocuments;
 use super::exporters::Exporter;
 use super::fenced::open_deadlines;
 use super::fencing::{FenceConfig, Fencing, serve};
-use super::files::{NO_IMAGE, checkpoint_folder, outputs_folder};
+use super::files::{NO_IMAGE, checkpoint_folder, outputs_folder, work_folder};
 use super::helper_calls::HelperCalls;
 use super::inner::Inner;
 use super::inventory::Inventory;
@@ -345,6 +345,7 @@ impl Backend for KubernetesBackend {
             let place = match which {
                 PodFolder::Checkpoint => checkpoint_folder(&mark.copies),
                 PodFolder::Outputs => Some(outputs_folder()),
+                PodFolder::Work(pruning) => Some(work_folder(&mark.copies, pruning)),
             };
             let place = place.ok_or_else(|| BackendError::NoExec("it has no such folder".to_owned()))?;
             let helpers = HelperCalls { calls: &self.inner.calls, id: &pod, pod: mark.target() };

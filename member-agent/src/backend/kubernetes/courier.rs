@@ -3,7 +3,7 @@
 //! ```text
 //!  loader runs ------------> copy each folder in ------------------> the user's containers start
 //!  first container ends ---> the agent stores the last checkpoint and large outputs
-//!                       `--> fetch other outputs beside the pod's mark --> release the keeper --> the Pod ends
+//!                       `--> fetch other outputs beside the pod's mark --> store changed files --> release the keeper
 //! ```
 //!
 //! The sweeper starts each try from the Pod's state and the disk, so a new agent carries on. The keeper goes before the
@@ -27,6 +27,7 @@ use super::helper_calls::HelperCalls;
 use super::logs;
 use super::marks::{Mark, Marks};
 use super::status::Seen;
+use super::wrapper::{TOO_OLD, WRAPPER};
 use crate::backend::{BackendError, ContainerState, ExitReason, ExitRecord, FileAgent, PodId, PodState};
 
 /// The folder beside a pod's mark with its outputs.
@@ -178,7 +179,13 @@ impl Trip {
     async fn load(&self) -> io::Result<()> {
         let _place = self.places.acquire().await.map_err(io::Error::other)?;
         for copy in &self.mark.copies {
-            self.helpers().load(copy, self.agent.as_deref()).await?;
+            if copy.name != WRAPPER {
+                self.helpers().load(copy, self.agent.as_deref()).await?;
+            } else if !self.helpers().load_wrapper(self.folder.join(WRAPPER)).await?
+                && let Some(agent) = &self.agent
+            {
+                agent.warn(self.seen.id.to_string(), TOO_OLD.to_owned());
+            }
         }
         Ok(())
     }
@@ -212,10 +219,12 @@ impl Trip {
             }
         }
         let id = self.seen.id.to_string();
-        match &self.agent {
-            Some(agent) if agent.program_exited(id, self.exit_code()).await => Ok(()),
-            _ => self.fetch(FINAL).await,
+        let Some(agent) = &self.agent else { return self.fetch(FINAL).await };
+        if !agent.program_exited(id.clone(), self.exit_code()).await {
+            self.fetch(FINAL).await?;
         }
+        agent.outputs_fetched(id, self.exit_code()).await;
+        Ok(())
     }
 
     /// The keeper is killed together with a program that outlasts its grace period. This never returns.

@@ -19,7 +19,13 @@ const TIME: &str = "2026-11-21T10:00:00Z";
 
 fn with_outputs(outputs: Outputs) -> PodSpec {
     PodSpec {
-        files: Some(PodFiles { workdir: None, setup: Vec::new(), outputs: Some(outputs), checkpoint: None }),
+        files: Some(PodFiles {
+            workdir: None,
+            setup: Vec::new(),
+            outputs: Some(outputs),
+            checkpoint: None,
+            ..PodFiles::default()
+        }),
         ..pod()
     }
 }
@@ -30,6 +36,7 @@ fn with_everything() -> PodSpec {
         setup: vec!["setup".to_owned()],
         outputs: Some(Outputs::Required),
         checkpoint: None,
+        ..PodFiles::default()
     };
     let data = PodData {
         inputs: Vec::new(),

@@ -18,6 +18,7 @@ use super::calls::{Calls, Target, with_causes};
 use super::exec;
 use super::files::stream::{self, Intake, Unreadable};
 use super::files::{COMMAND, FolderCopy, KEEPER, LOADER, Source, staging};
+use super::wrapper::{WRAPPER, write_stand_in};
 use crate::backend::exec::PART_BYTES;
 use crate::backend::{
     COLLECTED_BYTES_MAX, Exec, ExecInput, ExecOptions, ExecOutput, FileAgent, PodId, TreeName,
@@ -57,6 +58,20 @@ impl HelperCalls<'_> {
             Source::Empty => {}
         }
         self.run(LOADER, &["publish", &copy.name, access, &copy.place().to_string_lossy()]).await
+    }
+
+    /// Lets the loader copy itself, unless an earlier call has. Returns false if it is too old for that, and has got a
+    /// stand-in from the folder `scratch` instead.
+    pub(super) async fn load_wrapper(&self, scratch: PathBuf) -> io::Result<bool> {
+        if self.run(LOADER, &["has", WRAPPER]).await.is_ok() {
+            return Ok(true);
+        }
+        match self.run(LOADER, &["install", WRAPPER]).await {
+            Err(error) if error.to_string().contains("is unknown") => {}
+            installed => return installed.map(|()| true),
+        }
+        write_stand_in(&scratch)?;
+        push(self.open(LOADER, &["receive", WRAPPER, "shared"]).await?, scratch).await.map(|()| false)
     }
 
     /// Opens a folder through the keeper.

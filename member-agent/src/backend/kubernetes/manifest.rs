@@ -175,7 +175,9 @@ fn add_environment(container: &mut Value, pod: &PodSpec) -> Result<(), BackendEr
     let is_ours = |entry: &&Value| own.iter().any(|(name, _)| entry["name"] == *name);
     let rest: Vec<Value> = given.iter().filter(|entry| !is_ours(entry)).cloned().collect();
     let is_given = |name: &String| rest.iter().any(|entry| entry["name"] == *name);
-    own.extend(torch_variables(&own).into_iter().filter(|(name, _)| !is_given(name)));
+    own.extend(
+        torch_variables(&own, pod.identity.gpus.len()).into_iter().filter(|(name, _)| !is_given(name)),
+    );
     let ours = own.iter().map(|(name, value)| json!({"name": name, "value": value}));
     let all: Vec<Value> = ours.chain(rest).collect();
     container.insert("env".to_owned(), Value::Array(all));

@@ -89,6 +89,7 @@ mod timers;
 mod vanished;
 mod view;
 mod watch;
+mod wrapper;
 
 use muster_member_machine::Observation;
 use serde_json::Value;

@@ -6,6 +6,7 @@ use super::exec;
 use super::inner::{Inner, target};
 use super::logs;
 use super::status::Seen;
+use super::wrapper;
 use crate::backend::{BackendError, Exec, ExecOptions, LogOptions, LogStream, PodId, PodState};
 
 /// Poll interval while a followed log waits for its container to start.
@@ -58,7 +59,7 @@ impl Inner {
         }
     }
 
-    pub(super) async fn exec(&self, id: PodId, options: ExecOptions) -> Result<Exec, BackendError> {
+    pub(super) async fn exec(&self, id: PodId, mut options: ExecOptions) -> Result<Exec, BackendError> {
         let seen = self.view.pod(&id).ok_or_else(|| BackendError::NotFound(id.clone()))?;
         match &seen.state {
             PodState::Running { .. } | PodState::Unknown { .. } => {}
@@ -69,6 +70,9 @@ impl Inner {
             }
         }
         let container = exec::container(&id, &seen, options.container.as_deref())?;
+        if seen.helpers.wrapped.as_deref() == Some(container) {
+            options.command.splice(..0, wrapper::enter_prefix());
+        }
         exec::open(&self.calls, (&id, target(&seen)), container, &options).await
     }
 }

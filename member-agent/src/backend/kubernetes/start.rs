@@ -13,7 +13,7 @@ use super::documents::names;
 use super::fenced::{forbidden, violates_pod_security};
 use super::fencing::{kept, with_user_of_image};
 use super::files::{
-    FolderCopy, KeeperUser, NO_IMAGE, add_files, cache, copies, has_loader, keepers, request_storage,
+    FolderCopy, KeeperUser, NO_IMAGE, add_files, cache, copies, has_loader, keepers, loads, request_storage,
 };
 use super::gang::give_service;
 use super::inner::{Inner, target};
@@ -22,7 +22,7 @@ use super::manifest::{Fence, drop_product_selectors, intact, late_labels, manife
 use super::marks::Mark;
 use super::priority::{create_with_known_class, missing_class};
 use super::status::Seen;
-use super::{pull_secret, service_policy, site_files};
+use super::{pull_secret, service_policy, site_files, wrapper};
 use crate::backend::error::check_pod_security;
 use crate::backend::{BackendError, Documents, PodId, PodSpec, Started, team_cache};
 use crate::fence::Terms;
@@ -60,7 +60,7 @@ impl Inner {
             started.warnings.push(service_policy::NOT_ENFORCED.to_owned());
         }
         let fence = self.fence(&mut pod)?;
-        let copies = copies(&pod, self.dataset_volume.as_ref());
+        let mut copies = copies(&pod, self.dataset_volume.as_ref());
         let manifests = self.manifests(&pod, fence.as_ref(), &copies).await?;
         // Documents that no Pod in the view names are deleted, so the lock is held until the view has this one.
         let needs_turn = mark.is_none() && !names(&pod).is_empty();
@@ -86,6 +86,11 @@ impl Inner {
         let has_outputs = pod.files.as_ref().is_some_and(|files| files.outputs.is_some());
         if has_outputs && seen.helpers.keeper.is_none() {
             started.warnings.push(self.missing_keeper(refusal));
+        }
+        if loads(&object, &FolderCopy::wrapper()) {
+            copies.push(FolderCopy::wrapper());
+        } else {
+            started.warnings.extend(wrapper::lacking(&pod, self.helper_image.as_deref()));
         }
         self.open_gate(&pod, &seen, fence.map(|fence| fence.terms), copies).await?;
         Ok(started)
@@ -153,7 +158,8 @@ impl Inner {
         Ok(())
     }
 
-    /// Builds one manifest for each keeper that the cluster may admit.
+    /// Builds one manifest for each keeper that the cluster may admit. A pod that needs a loader only for the wrapper
+    /// can also do without both.
     async fn manifests(
         &self,
         pod: &PodSpec,
@@ -163,7 +169,17 @@ impl Inner {
         let inputs = copies.to_vec();
         let bytes = crate::file_tree::blocking(move || inputs.iter().map(FolderCopy::bytes).sum()).await;
         let mut manifests = Vec::new();
-        for keeper in keepers(pod, self.helper_image.as_deref())? {
+        let image = self.helper_image.as_deref();
+        let keepers = keepers(pod, image)?;
+        let has_wrapper = wrapper::is_possible(pod, image);
+        let wrapped = [copies, &[FolderCopy::wrapper()]].concat();
+        let mut choices = Vec::from_iter(
+            keepers.iter().map(|keeper| (if has_wrapper { &wrapped } else { copies }, *keeper)),
+        );
+        choices.extend(
+            keepers.last().filter(|_| has_wrapper && copies.is_empty()).map(|keeper| (copies, *keeper)),
+        );
+        for (copies, keeper) in choices {
             let mut manifest = self.manifest(pod, fence, copies, keeper)?;
             request_storage(&mut manifest, bytes);
             manifests.push(manifest);
@@ -195,7 +211,7 @@ impl Inner {
         there.filter(is_it).ok_or_else(|| BackendError::Vanished(pod.id.clone()))
     }
 
-    /// Creates a Pod from the first manifest that the cluster admits. They differ only in their keepers.
+    /// Creates a Pod from the first manifest that the cluster admits. They differ only in their helpers.
     async fn create_first_admitted(
         &self,
         pod: &PodSpec,
@@ -229,8 +245,10 @@ impl Inner {
         }
         let object = created?;
         let fence = if pod.fence.is_some() { kept(&object) } else { Ok(()) };
+        let has_wrapper =
+            object.spec.iter().flat_map(|spec| spec.containers.first()).any(wrapper::is_wrapped);
         let loader =
-            match copies.is_empty() || has_loader(&object) {
+            match (copies.is_empty() && !has_wrapper) || has_loader(&object) {
                 true => Ok(()),
                 false => Err("a webhook of the cluster removes the container that waits for the Pod's files"
                     .to_owned()),

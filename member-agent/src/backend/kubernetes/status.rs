@@ -458,9 +458,11 @@ fn container_end(end: &ContainerStateTerminated) -> ContainerEnd {
         Some("StartError" | "ContainerCannotRun") => ExitReason::StartError,
         _ => ExitReason::Error,
     };
+    let before_wrapper =
+        end.message.as_deref().and_then(|message| message.strip_suffix(super::wrapper::ORDERLY));
     let said = [
         end.reason.as_deref().filter(|word| !matches!(*word, "Error" | "Completed")),
-        end.message.as_deref(),
+        before_wrapper.map_or(end.message.as_deref(), |own| Some(own).filter(|own| !own.is_empty())),
     ];
     ContainerEnd {
         started_at_ms: end.started_at.as_ref().map(millis).filter(|at| *at > 0),
@@ -469,6 +471,7 @@ fn container_end(end: &ContainerStateTerminated) -> ContainerEnd {
         signal,
         reason,
         message: said.into_iter().flatten().collect::<Vec<_>>().join(": "),
+        is_orderly: before_wrapper.is_some(),
     }
 }
 

@@ -21,7 +21,7 @@ use nix::sched::sched_setaffinity;
 use nix::unistd::Pid;
 use tokio::io::AsyncWriteExt;
 
-use self::prepare::Prepared;
+use self::prepare::{Host, Prepared};
 pub(crate) use self::staged::memory_limit;
 use super::changes::ChangeWatch;
 use super::containers::named_container;
@@ -30,6 +30,7 @@ use super::environment::inherited;
 use super::files;
 use super::gang_ports::{GangPorts, Port};
 use super::images::{ImageSettings, Images};
+use super::layout::Layout;
 use super::limits::{self, Enforcement};
 use super::observation::{containers, exit_record, has_ended_for_good, observe, pod_has_ended};
 use super::probers::Probers;
@@ -176,7 +177,9 @@ impl ProcessBackend {
             Some(images) => Some(images.pulls.get(&pod).await?),
             None => None,
         };
-        let prepared = self.blocking(move |backend| backend.prepare(pod, pulled)).await;
+        let prepared = self
+            .blocking(move |backend| backend.prepare(pod, pulled.map_or(Host::Machine, Host::Images)))
+            .await;
         let prepared = prepared.inspect_err(|_| self.caches.leave(&id))?;
         let dir = &prepared.dir;
         let started_before = dir.join(SHIM_FILE).exists() || exit_record(dir)?.is_some();
@@ -251,18 +254,20 @@ impl ProcessBackend {
     }
 
     fn remove_pod(&self, pod: &PodId) -> Result<(), BackendError> {
-        let Ok(dir) = self.folders.existing(pod) else {
-            self.release_images(pod);
-            return self.folders.remove(pod);
-        };
+        let Ok(dir) = self.folders.existing(pod) else { return self.remove_folders(pod) };
         if !matches!(observe(pod, &dir)?.state, PodState::Ended(_)) {
             return Err(BackendError::NotEnded(pod.clone()));
         }
         limits::remove(&dir)?;
-        self.release_images(pod);
-        self.folders.remove(pod)?;
+        self.remove_folders(pod)?;
         self.open.close(pod);
         Ok(())
+    }
+
+    pub(crate) fn remove_folders(&self, pod: &PodId) -> Result<(), BackendError> {
+        self.release_images(pod);
+        Layout::of(&self.folders.of(pod)).retire().map_err(system("move the pod's working folder"))?;
+        self.folders.remove(pod)
     }
 
     fn release_images(&self, pod: &PodId) {
@@ -338,7 +343,7 @@ impl Backend for ProcessBackend {
     }
 
     fn recorded(&self, pod: &PodId) {
-        files::delete_copy(self.folders.work(pod));
+        files::delete_copy(self.folders.of(pod));
         self.caches.leave(pod);
         self.release_images(pod);
         if self.limits.holds() {
@@ -349,10 +354,10 @@ impl Backend for ProcessBackend {
     }
 
     fn collect_outputs(&self, pod: PodId, into: PathBuf) -> BoxFuture<'_, Result<(), BackendError>> {
-        let work = self.folders.work(&pod);
+        let dir = self.folders.of(&pod);
         let has_own_user = self.users.is_some();
         self.blocking(move |_| {
-            files::collect(&work, &into, has_own_user).map_err(system("move the pod's outputs"))
+            files::collect(&Layout::of(&dir), &into, has_own_user).map_err(system("move the pod's outputs"))
         })
         .boxed()
     }
@@ -362,8 +367,9 @@ impl Backend for ProcessBackend {
         pod: PodId,
         which: PodFolder,
     ) -> BoxFuture<'_, Result<Box<dyn Folder>, BackendError>> {
-        let work = self.folders.work(&pod);
-        self.blocking(move |_| files::open(&work, which).map_err(system("find the pod's folder"))).boxed()
+        let dir = self.folders.of(&pod);
+        self.blocking(move |_| files::open(&Layout::of(&dir), which).map_err(system("find the pod's folder")))
+            .boxed()
     }
 
     fn logs(&self, pod: PodId, options: LogOptions) -> BoxFuture<'_, Result<LogStream, BackendError>> {

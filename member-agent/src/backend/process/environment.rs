@@ -30,7 +30,7 @@ pub(crate) fn environment(
     let mut all = inherited.clone();
     let hostname = pod.template["spec"]["hostname"].as_str().unwrap_or(&pod.identity.name);
     all.insert("HOSTNAME".to_owned(), hostname.to_owned());
-    all.extend(gang::torch_variables(&own));
+    all.extend(gang::torch_variables(&own, pod.identity.gpus.len()));
     let mut room = Room::default();
     for source in container.list("envFrom")? {
         all.extend(whole_source(&source, documents, &mut room)?);

@@ -1,4 +1,4 @@
-//! A process pod's working folder, setup script, outputs and checkpoint folder. All lie in the pod's own folder.
+//! A process pod's working folder, setup script, outputs and checkpoint folder. `layout` says where they lie.
 
 use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown, symlink};
 use std::path::{Path, PathBuf};
@@ -9,33 +9,22 @@ use muster_model::{CheckpointDir, JobFiles};
 use serde_json::{Value, json};
 
 use super::fields::refuse;
+use super::layout::Layout;
 use crate::backend::{BackendError, PodCheckpoint, PodFiles, PodFolder, PodSpec, RefusalReason, Restore};
 use crate::file_tree;
-use crate::shim::spec::{CONTAINERS_FOLDER, OUTPUTS_FOLDER, SCRATCH_FOLDER, WORK_FOLDER};
+use crate::shim::spec::{CONTAINERS_FOLDER, ContainerRole, ShimSpec};
 
-/// The file beside a working folder that marks it as a copy from the store.
+/// The file in a pod's folder that marks its working folder as a copy from the store.
 const COPY_MARK: &str = "work-is-copy";
-/// The file beside a working folder with the path of the checkpoint folder in it.
+/// The file in a pod's folder with the path of the checkpoint folder in its working folder.
 const CHECKPOINT_NOTE: &str = "checkpoint-dir";
 
-/// Returns the folder for outputs, beside the working folder.
-fn outputs(work: &Path) -> PathBuf {
-    work.with_file_name(OUTPUTS_FOLDER)
-}
-
-/// Returns the folder for the pod's Python environment, and for a cache of its own.
-pub(super) fn scratch(work: &Path) -> PathBuf {
-    work.with_file_name(SCRATCH_FOLDER)
-}
-
-/// Returns the folders that [`create`] makes for a pod's program.
-pub(super) fn folders(pod: &PodSpec, work: &Path) -> Vec<PathBuf> {
-    let Some(files) = &pod.files else { return Vec::new() };
-    [work.to_owned(), scratch(work)].into_iter().chain(files.outputs.map(|_| outputs(work))).collect()
-}
-
 /// Adds the variables and the setup script to the first container of the template.
-pub(super) fn add_to_template(pod: &mut PodSpec, work: &Path, has_images: bool) -> Result<(), BackendError> {
+pub(super) fn add_to_template(
+    pod: &mut PodSpec,
+    layout: &Layout,
+    has_images: bool,
+) -> Result<(), BackendError> {
     let is_bare = pod.is_bare() && !has_images;
     let Some(files) = &pod.files else { return Ok(()) };
     let Some(Value::Object(container)) = pod.template.pointer_mut("/spec/containers/0") else {
@@ -46,22 +35,25 @@ pub(super) fn add_to_template(pod: &mut PodSpec, work: &Path, has_images: bool) 
 
     let mut own = Vec::new();
     if files.workdir.is_some() {
-        own.push((JobFiles::WORKDIR_VARIABLE, work.to_owned()));
+        own.push((JobFiles::WORKDIR_VARIABLE, layout.work()));
     }
     if files.outputs.is_some() {
-        own.push((JobFiles::OUTPUT_VARIABLE, outputs(work)));
+        own.push((JobFiles::OUTPUT_VARIABLE, layout.outputs()));
     }
     // `muster run -i` runs its setup script through exec. An image's Python is the pod's own.
     if !has_images && (!files.setup.is_empty() || container.contains_key("stdinOnce")) {
-        own.push((JobFiles::VENV_VARIABLE, scratch(work).join("python")));
+        own.push((JobFiles::VENV_VARIABLE, layout.scratch().join("python")));
     }
     if let Some(checkpoint) = &files.checkpoint {
-        own.push((CheckpointDir::VARIABLE, work.join(&checkpoint.path)));
+        own.push((CheckpointDir::VARIABLE, layout.work().join(&checkpoint.path)));
     }
     for (name, path) in own {
         env.retain(|entry| entry["name"] != name);
         // It comes first, so that other values can refer to it. `$$` is read as `$`.
-        env.insert(0, json!({"name": name, "value": path.to_string_lossy().replace('$', "$$")}));
+        env.insert(
+            0,
+            json!({"name": name, "value": layout.shown(&path).to_string_lossy().replace('$', "$$")}),
+        );
     }
     container.insert("env".to_owned(), env.into());
 
@@ -78,82 +70,101 @@ pub(super) fn add_to_template(pod: &mut PodSpec, work: &Path, has_images: bool) 
 }
 
 /// Creates the folders of a pod that has not started yet.
-pub(super) fn create(files: &PodFiles, work: &Path) -> Result<(), BackendError> {
+pub(super) fn create(files: Option<&PodFiles>, layout: &Layout) -> Result<(), BackendError> {
+    let work = layout.work();
     let create = || -> io::Result<()> {
+        layout.create()?;
+        let Some(files) = files else { return Ok(()) };
         if let Some(workdir) = &files.workdir {
             // An agent may have died during an earlier copy.
-            file_tree::remove(work)?;
-            file_tree::copy(workdir, work)?;
-            fs::write(work.with_file_name(COPY_MARK), "")?;
+            file_tree::remove(&work)?;
+            file_tree::copy(workdir, &work)?;
+            fs::write(layout.pod().join(COPY_MARK), "")?;
         }
-        fs::create_dir_all(scratch(work))?;
+        fs::create_dir_all(layout.scratch())?;
         if files.outputs.is_some() {
-            fs::create_dir_all(outputs(work))?;
+            fs::create_dir_all(layout.outputs())?;
         }
         if let Some(checkpoint) = &files.checkpoint {
-            restore(checkpoint, work)?;
+            restore(checkpoint, layout)?;
         }
         Ok(())
     };
     create().map_err(|error| {
-        let _ = file_tree::remove(work);
+        let _ = file_tree::remove(&work);
         BackendError::Launch(format!("cannot create the pod's working folder: {error}"))
     })
 }
 
 /// Creates the checkpoint folder. A checkpoint replaces whatever the working folder has there.
-fn restore(checkpoint: &PodCheckpoint, work: &Path) -> io::Result<()> {
+fn restore(checkpoint: &PodCheckpoint, layout: &Layout) -> io::Result<()> {
     if checkpoint.path.is_absolute() || checkpoint.path.iter().any(|part| part == "..") {
         return Err(io::Error::other("the checkpoint folder lies outside of it"));
     }
-    fs::create_dir_all(work)?;
-    let folder = within_pod(work, Path::new(WORK_FOLDER).join(&checkpoint.path)).create()?;
+    let folder = layout.guarded(&layout.work().join(&checkpoint.path)).create()?;
     if let Some(Restore::Folder(download)) = &checkpoint.restore {
         file_tree::remove(&folder)?;
         fs::rename(download, &folder)?;
     }
-    fs::write(work.with_file_name(COPY_MARK), "")?;
-    fs::write(work.with_file_name(CHECKPOINT_NOTE), checkpoint.path.as_os_str().as_encoded_bytes())
+    fs::write(layout.pod().join(COPY_MARK), "")?;
+    fs::write(layout.pod().join(CHECKPOINT_NOTE), checkpoint.path.as_os_str().as_encoded_bytes())
 }
 
 /// Opens a folder of a started pod.
-pub(super) fn open(work: &Path, folder: PodFolder) -> io::Result<Box<dyn Folder>> {
-    let path = match folder {
-        PodFolder::Outputs => PathBuf::from(OUTPUTS_FOLDER),
-        PodFolder::Checkpoint => {
-            Path::new(WORK_FOLDER).join(fs::read_to_string(work.with_file_name(CHECKPOINT_NOTE))?)
+pub(super) fn open(layout: &Layout, folder: PodFolder) -> io::Result<Box<dyn Folder>> {
+    let checkpoint = fs::read_to_string(layout.pod().join(CHECKPOINT_NOTE));
+    Ok(Box::new(match folder {
+        PodFolder::Outputs => layout.guarded(&layout.outputs()),
+        PodFolder::Checkpoint => layout.guarded(&layout.work().join(checkpoint?)),
+        PodFolder::Work(mut pruning) => {
+            pruning.paths.extend(checkpoint.ok().map(PathBuf::from));
+            let folder = changes_in_image(layout).unwrap_or_else(|| layout.guarded(&layout.work()));
+            LocalFolder { pruning: Some(pruning), ..folder }
         }
-    };
-    Ok(Box::new(within_pod(work, path)))
+    }))
 }
 
-fn within_pod(work: &Path, path: PathBuf) -> LocalFolder {
-    let base = work.with_file_name("");
-    LocalFolder { seen_as: base.join(&path), base, path }
+/// Returns the folder with all that a program has written where it started, if that lies in its image. The upper layer of
+/// its overlay has nothing else.
+fn changes_in_image(layout: &Layout) -> Option<LocalFolder> {
+    let spec = ShimSpec::read(layout.pod()).ok()?;
+    let program = spec.containers.iter().find(|container| container.role == ContainerRole::Main)?;
+    let start = &program.working_dir;
+    if program.image.is_none() || layout.real(start).starts_with(layout.work()) {
+        return None;
+    }
+    let upper = Path::new(CONTAINERS_FOLDER).join(&program.name).join(muster_container::CHANGES_FOLDER);
+    Some(LocalFolder::new(layout.pod().to_owned(), upper.join(start.strip_prefix("/").ok()?), start.clone()))
 }
 
 /// Deletes an ended pod's copy of its working folder in the background. The mark goes last, so that the next agent can finish.
-pub(super) fn delete_copy(work: PathBuf) {
-    for folder in
-        [scratch(&work), work.with_file_name(CONTAINERS_FOLDER)].into_iter().filter(|it| it.exists())
-    {
-        // After a failure, it goes with the pod's folder.
-        tokio::task::spawn_blocking(move || file_tree::remove(&folder));
-    }
-    let mark = work.with_file_name(COPY_MARK);
-    if !mark.exists() {
-        return;
-    }
+pub(super) fn delete_copy(dir: PathBuf) {
+    let delete = move || -> io::Result<()> {
+        let layout = Layout::of(&dir).retire()?;
+        let own =
+            [Some(layout.scratch()), Some(dir.join(CONTAINERS_FOLDER)), layout.home(), layout.temporary()];
+        for folder in own.into_iter().flatten() {
+            // After a failure, it goes with the pod's folder.
+            let _stays = file_tree::remove(&folder);
+        }
+        let mark = dir.join(COPY_MARK);
+        if mark.exists() {
+            file_tree::remove(&layout.work())?;
+            file_tree::remove(&mark)?;
+        }
+        Ok(())
+    };
     tokio::task::spawn_blocking(move || {
-        if let Err(error) = file_tree::remove(&work).and_then(|()| file_tree::remove(&mark)) {
-            tracing::warn!(folder = %work.display(), %error, "cannot delete a pod's working folder");
+        if let Err(error) = delete() {
+            tracing::warn!(%error, "cannot delete a pod's working folder");
         }
     });
 }
 
 /// Moves an ended pod's outputs to the empty folder `into`. A second call finds nothing to move.
-pub(super) fn collect(work: &Path, into: &Path, has_own_user: bool) -> io::Result<()> {
-    let outputs = outputs(work);
+pub(super) fn collect(layout: &Layout, into: &Path, has_own_user: bool) -> io::Result<()> {
+    let outputs = layout.outputs();
+    let shown = layout.shown(&outputs);
     // The pod may have put a link in the folder's place.
     let Some(folder) = fs::symlink_metadata(&outputs).ok().filter(fs::Metadata::is_dir) else {
         return Ok(());
@@ -167,7 +178,7 @@ pub(super) fn collect(work: &Path, into: &Path, has_own_user: bool) -> io::Resul
             return file_tree::allow(path, seen, if seen.is_dir() { 0o500 } else { 0o400 });
         }
         // A link that cannot be changed is left out of the upload, with a warning.
-        let _unchanged = make_relative(path, &outputs);
+        let _unchanged = make_relative(path, &outputs, &shown);
         Ok(())
     })?;
     fs::rename(&outputs, into)
@@ -181,9 +192,9 @@ fn take_folder(path: &Path, seen: &fs::Metadata) -> io::Result<()> {
 }
 
 /// Rewrites a link such as `latest -> $MUSTER_OUTPUT/step-9`, so that it still works when the folder has moved.
-fn make_relative(link: &Path, folder: &Path) -> io::Result<()> {
+fn make_relative(link: &Path, folder: &Path, shown: &Path) -> io::Result<()> {
     let target = fs::read_link(link)?;
-    let (Ok(inner), Ok(name)) = (target.strip_prefix(folder), link.strip_prefix(folder)) else {
+    let (Ok(inner), Ok(name)) = (target.strip_prefix(shown), link.strip_prefix(folder)) else {
         return Ok(());
     };
     let mut relative: PathBuf = name.components().skip(1).map(|_| "..").collect();

@@ -107,6 +107,11 @@ impl GangPorts {
         Ok(ports)
     }
 
+    /// Reserves one port for a pod of its own. Only the pod's shim holds it afterwards.
+    pub(crate) fn reserve_for_pod(&self, pod: &str) -> Result<Vec<Port>, BackendError> {
+        choose(&self.owner(pod), pod, 1).map_err(system("find a free port for a pod"))
+    }
+
     fn owner(&self, epoch: &str) -> Owner {
         Owner(format!("{}-{epoch}", self.folder_id))
     }

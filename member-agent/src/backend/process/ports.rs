@@ -19,7 +19,7 @@ impl ProcessBackend {
             false => port_variable::is_of_group(&pod.template).into(),
         };
         if for_ranks == 0 && for_servers == 0 {
-            return Ok((Vec::new(), Vec::new()));
+            return Ok((self.reserve_launcher_port(pod)?, Vec::new()));
         }
         let ports =
             self.gang_ports.reserve(&pod.identity.epoch, for_ranks + for_servers, || self.attempts())?;
@@ -29,6 +29,18 @@ impl ProcessBackend {
         }
         let servers = if pod.serves() { give_ports(pod, numbers)? } else { Vec::new() };
         Ok((ports, servers))
+    }
+
+    /// Gives a pod outside of a gang a port for torchrun, which would otherwise take the same one in all pods of the machine.
+    fn reserve_launcher_port(&self, pod: &mut PodSpec) -> Result<Vec<Port>, BackendError> {
+        if !pod.has_surroundings() {
+            return Ok(Vec::new());
+        }
+        let ports = self.gang_ports.reserve_for_pod(pod.id.as_str())?;
+        if let Some((port, mut variables)) = ports.first().zip(pod.program_variables()) {
+            variables.set_default("PET_MASTER_PORT", &port.number().to_string());
+        }
+        Ok(ports)
     }
 }
 

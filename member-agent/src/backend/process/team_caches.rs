@@ -43,7 +43,7 @@ impl TeamCaches {
 
     /// Counts a running pod of an earlier agent, if its namespace's cache is among its folders.
     pub(super) fn adopt(&self, pod: &PodId, namespace: &str, folders: &[PathBuf]) {
-        if folders.contains(&self.folder(namespace)) {
+        if folders.iter().any(|folder| folder.starts_with(self.folder(namespace))) {
             self.pods.lock().insert(pod.clone(), namespace.to_owned());
         }
     }

@@ -52,6 +52,8 @@ pub(crate) struct Machine<'a> {
     pub(crate) inherited: &'a BTreeMap<String, String>,
     /// The default working directory.
     pub(crate) work: &'a Path,
+    /// The folder that containers without an image get at `/muster`.
+    pub(crate) surroundings: Option<&'a Path>,
     /// Whether containers can have mounts.
     pub(crate) can_mount: bool,
     /// Set if the pod runs in its images.
@@ -175,7 +177,7 @@ fn container_plan(
     if has_image {
         volumes::protect_files(spec, &mut mounts)?;
     } else if machine.can_mount {
-        mounts.extend(pod.data.iter().filter_map(volumes::input_mount));
+        mounts.extend(machine.surroundings.map(volumes::surroundings_mount));
     } else {
         // The machine's /dev/shm suffices, because pods only need shared memory to exist.
         mounts.retain(|mount| mount.target != Path::new("/dev/shm"));

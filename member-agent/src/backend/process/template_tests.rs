@@ -54,7 +54,17 @@ fn read_on(spec: &Value, can_mount: bool) -> Result<PodPlan, BackendError> {
 fn read_pod(pod: &PodSpec, can_mount: bool) -> Result<PodPlan, BackendError> {
     let inherited = BTreeMap::new();
     let work = Path::new("/pods/p/work");
-    read(pod, &Machine { inherited: &inherited, work, can_mount, images: None, limits: &Enforcement::Off })
+    read(
+        pod,
+        &Machine {
+            inherited: &inherited,
+            work,
+            surroundings: None,
+            can_mount,
+            images: None,
+            limits: &Enforcement::Off,
+        },
+    )
 }
 
 fn read_spec(spec: &Value) -> Result<PodPlan, BackendError> {

@@ -221,13 +221,10 @@ pub(crate) fn model_mount(data: &PodData) -> Option<MountSpec> {
     Some(MountSpec { volume: String::new(), sub_path: data.files.clone(), target, read_only: true })
 }
 
-/// Makes an input read-only where it lies. File modes do not stop the copy's owner, and later steps share the copy.
-pub(crate) fn input_mount(data: &PodData) -> Option<MountSpec> {
-    if data.inputs.is_empty() || data.direct.is_some() {
-        return None;
-    }
-    let files = data.files.clone();
-    Some(MountSpec { volume: String::new(), sub_path: files.clone(), target: files, read_only: true })
+/// Shows a pod's surroundings at their usual path.
+pub(crate) fn surroundings_mount(folder: &Path) -> MountSpec {
+    let target = muster_model::Surroundings::ROOT.into();
+    MountSpec { volume: String::new(), sub_path: folder.to_owned(), target, read_only: false }
 }
 
 fn mount_path(mount: &Fields<'_>) -> Result<PathBuf, BackendError> {

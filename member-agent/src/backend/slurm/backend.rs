@@ -245,9 +245,9 @@ fn stage(
         }
     }
     let (id, identity, grant) = (pod.id.clone(), pod.identity.clone(), pod.fence);
-    let done = staging.stage(pod)?;
+    let done = staging.stage(pod, !staged.0.images.is_empty())?;
     if let Err(error) = add_records(&done.dir, &done.confidential) {
-        staging.folders().remove(&id)?;
+        staging.remove_folders(&id)?;
         return Err(error);
     }
     shared.ledger.lock().add(&id, identity, grant, staged);

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use super::commands::{call, command, one_line};
 use super::driver::Shared;
 use super::records::TaskImage;
-use crate::backend::process::{ImageSettings, PULLING, logins_of};
+use crate::backend::process::{ImageSettings, Layout, PULLING, logins_of};
 use crate::backend::{BackendError, PodSpec};
 use crate::file_tree::{self, blocking};
 
@@ -110,13 +110,14 @@ impl Images {
         }
         let program =
             pod.template["spec"]["containers"][0]["name"].as_str().and_then(|name| images.get_mut(name));
+        let dir = self.folder.join("../../pods").join(pod.id.as_str());
+        let work = Layout::choose(pod, &dir, true).work();
         let checkpoint = pod.files.as_mut().and_then(|files| files.checkpoint.as_mut());
         if let Some((image, checkpoint)) = program.zip(checkpoint) {
             let target = image.working_dir.clone().unwrap_or_default().join(&checkpoint.path);
             if target.is_absolute() {
                 checkpoint.path = CHECKPOINT_FOLDER.into();
-                let source =
-                    self.folder.join("../../pods").join(pod.id.as_str()).join("work").join(CHECKPOINT_FOLDER);
+                let source = work.join(CHECKPOINT_FOLDER);
                 image.binds.push(format!("{}:{}", source.display(), target.display()));
             }
         }

@@ -11,7 +11,7 @@ use nix::libc;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::shim::spec::SCRATCH_FOLDER;
+use crate::shim::spec::{SCRATCH_FOLDER, SURROUNDINGS_FOLDER};
 
 /// statx(2): fetch the attributes from the server.
 const AT_STATX_FORCE_SYNC: libc::c_int = 0x2000;
@@ -39,6 +39,7 @@ pub(super) fn refresh(path: &Path) {
 pub(super) fn refresh_results(dir: &Path) {
     let scratch = dir.join(SCRATCH_FOLDER);
     let mut paths = vec![dir.to_owned()];
+    paths.extend(fs::read_link(dir.join(SURROUNDINGS_FOLDER)));
     while let Some(path) = paths.pop() {
         refresh(&path);
         if path != scratch && path.symlink_metadata().is_ok_and(|seen| seen.is_dir()) {

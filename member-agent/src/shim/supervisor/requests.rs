@@ -68,7 +68,7 @@ impl Supervisor {
                 },
             },
             Request::Stop { grace_ms, reason, message } => {
-                self.begin_stop(*reason, message, now.boot_ms.saturating_add(*grace_ms));
+                self.begin_stop(*reason, message, now, *grace_ms);
                 Reply::Done
             }
             Request::Warn { number } => self.warn(*number),
@@ -84,13 +84,7 @@ impl Supervisor {
         let Ok(signal) = Signal::try_from(number) else {
             return refused(Refusal::Malformed, "not the number of a standard signal");
         };
-        self.stop.get_or_insert(Stop {
-            reason: Some(StopReason::Stopped),
-            message: String::new(),
-            kill_at_boot_ms: u64::MAX,
-            terminated: false,
-            killed: false,
-        });
+        self.stop.get_or_insert_with(|| Stop::new(Some(StopReason::Stopped), ""));
         for (index, container) in self.spec.containers.iter().enumerate() {
             let pid = self.life.since_ms(index).and_then(|since_ms| self.life.pid_of_run(index, since_ms));
             if let Some(pid) = pid

@@ -9,6 +9,7 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use muster_model::Surroundings;
 use serde_json::{Value, json};
 
 use super::KEEPER;
@@ -51,11 +52,14 @@ pub(in super::super) fn mount(pod: &mut PodSpec) {
     variables.set_default("UV_LINK_MODE", "copy");
     let spec = &mut pod.template["spec"];
     // A group would also change the owner of the files in the user's own volumes.
-    if spec["volumes"].is_null() && spec["securityContext"]["fsGroup"].is_null() {
+    let mut volumes = spec["volumes"].as_array().into_iter().flatten();
+    let has_own_volumes = volumes.any(|volume| volume["name"] != Surroundings::SHARED_MEMORY_VOLUME);
+    if !has_own_volumes && spec["securityContext"]["fsGroup"].is_null() {
         spec["securityContext"]["fsGroup"] = json!(GROUP);
         spec["securityContext"]["fsGroupChangePolicy"] = json!("OnRootMismatch");
     }
-    let mount = json!({"name": NAME, "mountPath": PROGRAM_PATH, "subPath": folder_of(spec)});
+    let folder = team_cache::folder_of(program_user(spec), &spec["containers"][0]);
+    let mount = json!({"name": NAME, "mountPath": PROGRAM_PATH, "subPath": folder});
     push(&mut spec["containers"][0]["volumeMounts"], mount);
     push(&mut spec["volumes"], json!({"name": NAME, "persistentVolumeClaim": {"claimName": NAME}}));
 }
@@ -70,17 +74,6 @@ pub(in super::super) fn give_to_keeper(pod: &mut PodSpec, settings: &TeamCache) 
         push(&mut keeper["volumeMounts"], json!({"name": NAME, "mountPath": KEEPER_PATH}));
         push(&mut keeper["env"], json!({"name": LIMIT_VARIABLE, "value": settings.bytes.to_string()}));
     }
-}
-
-/// An image's own user is unknown, but rarely changes between its tags.
-fn folder_of(spec: &Value) -> String {
-    if let Some(user) = program_user(spec) {
-        return format!("user-{user}");
-    }
-    let image = spec["containers"][0]["image"].as_str().unwrap_or_default();
-    let (registry, tagged) = image.rsplit_once('/').unwrap_or(("", image));
-    let name = tagged.split([':', '@']).next().unwrap_or_default();
-    format!("image-{:08x}", crc32c::crc32c(format!("{registry}/{name}").as_bytes()))
 }
 
 fn push(list: &mut Value, item: Value) {

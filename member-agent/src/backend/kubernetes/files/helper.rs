@@ -11,11 +11,14 @@
 //! | `keep` | the keeper: runs until `release`, also after SIGTERM |
 //! | `send` | writes the outputs as a stream |
 //! | `release` | ends the keeper |
+//! | `install NAME` | copies this executable into the folder |
+//! | `wrap OPTIONS WORD..`, `enter - WORD..` | run in the user's container; see `wrapper` |
 
 use std::fs;
 use std::io::{self, ErrorKind, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -27,6 +30,7 @@ use super::cache::CacheUse;
 use super::inputs::staging_name;
 use super::stream::{self, Intake, Unreadable};
 use super::{FILES_PATH, MARKERS_PATH, OUTPUT};
+use crate::backend::kubernetes::wrapper;
 use crate::file_tree;
 
 /// Marker file: the reason why the folders will never arrive.
@@ -60,12 +64,21 @@ struct Reporting<R> {
 ///
 /// # Errors
 /// The words are unknown, or the command failed.
-pub fn run_files_helper(args: &[String]) -> anyhow::Result<()> {
+pub fn run_files_helper(args: &[String]) -> anyhow::Result<ExitCode> {
+    match args {
+        [verb, options, command @ ..] if verb == "wrap" => wrapper::wrap(options, command),
+        [verb, _, command @ ..] if verb == "enter" => wrapper::enter(command),
+        _ => run_in_helper(args).map(|()| ExitCode::SUCCESS),
+    }
+}
+
+fn run_in_helper(args: &[String]) -> anyhow::Result<()> {
     let volumes = Volumes { files: FILES_PATH.into(), markers: MARKERS_PATH.into() };
     let words: Vec<&str> = args.iter().map(String::as_str).collect();
     match words.as_slice() {
         ["wait", names @ ..] => catch_sigterm().and_then(|()| volumes.wait(names, PATIENCE)),
         ["has", name] => volumes.has(name),
+        ["install", name] => wrapper::install(&volumes.files.join(name)),
         ["serve"] => volumes.serve(),
         ["publish", name, access, place] => {
             Ok(volumes.publish(name, *access == "shared", Path::new(place))?)
@@ -127,9 +140,7 @@ impl Volumes {
         let is_nested = place != Path::new(name);
         let mut content = fetched.clone();
         if is_nested {
-            let folder =
-                LocalFolder { base: self.files.clone(), path: place.to_owned(), seen_as: PathBuf::new() }
-                    .create()?;
+            let folder = LocalFolder::new(self.files.clone(), place.to_owned(), PathBuf::new()).create()?;
             if fetched.exists() {
                 file_tree::remove(&folder)?;
                 fs::rename(&fetched, &folder)?;

@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use muster_files::live::LocalFolder;
+use muster_files::live::{LocalFolder, Pruning};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{CHECKPOINT, FILES_PATH, OUTPUT, OUTPUT_PATH, WORKDIR, WORKDIR_PATH};
-use crate::backend::kubernetes::datasets;
+use crate::backend::kubernetes::{datasets, wrapper};
 use crate::backend::{PodSpec, Restore, TreeName};
 use crate::file_tree;
 
@@ -35,6 +35,16 @@ pub(in super::super) enum Source {
 }
 
 impl FolderCopy {
+    /// Returns the folder with the wrapper, which the loader fills itself.
+    pub(in super::super) fn wrapper() -> FolderCopy {
+        FolderCopy {
+            source: Source::Empty,
+            name: wrapper::WRAPPER.to_owned(),
+            path: String::new(),
+            is_shared: true,
+        }
+    }
+
     /// Returns the space that the folder needs on the Node. It blocks.
     pub(in super::super) fn bytes(&self) -> u64 {
         match &self.source {
@@ -105,12 +115,23 @@ pub(super) fn staging_name(name: &str) -> String {
 /// Returns a Pod's checkpoint folder, as its keeper finds it.
 pub(in super::super) fn checkpoint_folder(copies: &[FolderCopy]) -> Option<LocalFolder> {
     let copy = copies.iter().find(|copy| copy.name == CHECKPOINT)?;
-    Some(LocalFolder { base: FILES_PATH.into(), path: copy.place(), seen_as: PathBuf::from(&copy.path) })
+    Some(LocalFolder::new(FILES_PATH.into(), copy.place(), PathBuf::from(&copy.path)))
 }
 
 /// Returns a Pod's folder for outputs, as its keeper finds it.
 pub(in super::super) fn outputs_folder() -> LocalFolder {
-    LocalFolder { base: FILES_PATH.into(), path: OUTPUT.into(), seen_as: OUTPUT_PATH.into() }
+    LocalFolder::new(FILES_PATH.into(), OUTPUT.into(), OUTPUT_PATH.into())
+}
+
+/// Returns a Pod's working folder, or else the files that its wrapper has gathered, as its keeper finds them.
+pub(in super::super) fn work_folder(copies: &[FolderCopy], mut pruning: Pruning) -> LocalFolder {
+    let name = if copies.iter().any(|copy| copy.name == WORKDIR) { WORKDIR } else { wrapper::CHANGED };
+    let checkpoint = checkpoint_folder(copies).map(|folder| folder.path);
+    pruning.paths.extend(checkpoint.and_then(|path| Some(path.strip_prefix(WORKDIR).ok()?.to_owned())));
+    LocalFolder {
+        pruning: Some(pruning),
+        ..LocalFolder::new(FILES_PATH.into(), name.into(), WORKDIR_PATH.into())
+    }
 }
 
 /// Returns the first container's user, if the template names one other than root.

@@ -17,9 +17,13 @@ pub(super) mod stream;
 mod template;
 
 pub use helper::run_files_helper;
-pub(super) use inputs::{FolderCopy, Source, checkpoint_folder, copies, outputs_folder, staging};
+pub(super) use inputs::{
+    FolderCopy, Source, checkpoint_folder, copies, outputs_folder, staging, work_folder,
+};
 pub(super) use state::{GIVEN_UP_SECONDS, Helpers, Stage};
-pub(super) use template::{KeeperUser, NO_IMAGE, add_files, has_loader, keepers, request_storage};
+pub(super) use template::{
+    KeeperUser, NO_IMAGE, add_files, has_loader, keepers, loads, mount_folder, request_storage,
+};
 
 /// The init container that waits until all folders have arrived.
 pub(super) const LOADER: &str = "muster-files";

@@ -4,6 +4,7 @@ use k8s_openapi::api::core::v1::{Container, ContainerStateTerminated, ContainerS
 use muster_model::mutant;
 
 use super::{COMMAND, KEEPER, LOADER};
+use crate::backend::kubernetes::wrapper::is_wrapped;
 
 /// The `activeDeadlineSeconds` by which the agent ends a keeper that it cannot reach. Unlike a deletion, it keeps the logs.
 pub(in super::super) const GIVEN_UP_SECONDS: i64 = 1;
@@ -13,6 +14,8 @@ pub(in super::super) const GIVEN_UP_SECONDS: i64 = 1;
 pub(in super::super) struct Helpers {
     pub(in super::super) loader: Option<Loader>,
     pub(in super::super) keeper: Option<Keeper>,
+    /// The name of the container that has the wrapper.
+    pub(in super::super) wrapped: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,7 +58,9 @@ impl Helpers {
             is_running: is_running(status, KEEPER),
             has_exited: exit(status, KEEPER).is_some(),
         });
-        Helpers { loader, keeper }
+        let wrapped =
+            spec.containers.first().filter(|program| is_wrapped(program)).map(|program| program.name.clone());
+        Helpers { loader, keeper, wrapped }
     }
 
     /// Whether the container of this name is a helper.

@@ -13,6 +13,7 @@ use super::{
     CHECKPOINT, COMMAND, FILES_PATH, KEEPER, LOADER, MARKERS_PATH, OUTPUT, OUTPUT_PATH, WORKDIR, WORKDIR_PATH,
 };
 use crate::backend::kubernetes::template_fields::{array, malformed, refused};
+use crate::backend::kubernetes::wrapper;
 use crate::backend::{BackendError, PodFiles, PodSpec, RefusalReason};
 
 /// Why a member has no helpers.
@@ -69,16 +70,21 @@ pub(in super::super) fn add_files(
     if pod.files.is_none() && copies.is_empty() {
         return Ok(());
     }
-    let original = pod.template["spec"].clone();
+    let given = pod.clone();
+    let original = &given.template["spec"];
     let spec = pod.template.get_mut("spec").and_then(Value::as_object_mut);
     let spec = spec.ok_or_else(|| malformed("spec.template.spec", "must be an object"))?;
+    let program = array(spec, "containers")?.first_mut().and_then(Value::as_object_mut);
+    let program =
+        program.ok_or_else(|| malformed("spec.template.spec.containers", "must have a container"))?;
     if let Some(files) = &pod.files {
-        let program = array(spec, "containers")?.first_mut().and_then(Value::as_object_mut);
-        let program =
-            program.ok_or_else(|| malformed("spec.template.spec.containers", "must have a container"))?;
         prepare_program(program, files)?;
-        if let Some(copy) = copies.iter().find(|copy| copy.name == CHECKPOINT) {
-            give_checkpoint(program, copy)?;
+    }
+    for copy in copies {
+        match copy.name.as_str() {
+            CHECKPOINT => give_checkpoint(program, copy)?,
+            wrapper::WRAPPER => wrapper::add(&given, program)?,
+            _ => {}
         }
     }
     let has_outputs = pod.files.as_ref().is_some_and(|files| files.outputs.is_some());
@@ -94,12 +100,12 @@ pub(in super::super) fn add_files(
     if !copies.is_empty() {
         let mut args = vec!["wait"];
         args.extend(copies.iter().map(|copy| copy.name.as_str()));
-        let loader = helper(LOADER, image.ok_or_else(no_image)?, &args, &original);
+        let loader = helper(LOADER, image.ok_or_else(no_image)?, &args, original);
         // It comes first, because the user's init containers read datasets too.
         array(spec, "initContainers")?.insert(0, loader);
     }
     if let Some(user) = keeper {
-        let mut keeper = helper(KEEPER, image.ok_or_else(no_image)?, &["keep"], &original);
+        let mut keeper = helper(KEEPER, image.ok_or_else(no_image)?, &["keep"], original);
         if user == KeeperUser::Root {
             make_root(&mut keeper["securityContext"]);
         }
@@ -126,6 +132,24 @@ pub(in super::super) fn request_storage(manifest: &mut Value, bytes: u64) {
 pub(in super::super) fn has_loader(pod: &Pod) -> bool {
     let mut inits = pod.spec.iter().flat_map(|spec| spec.init_containers.iter().flatten());
     inits.any(|container| container.name == LOADER)
+}
+
+/// Returns whether a Pod waits for a folder.
+pub(in super::super) fn loads(pod: &Pod, copy: &FolderCopy) -> bool {
+    let inits = pod.spec.iter().flat_map(|spec| spec.init_containers.iter().flatten());
+    inits
+        .filter(|container| container.name == LOADER)
+        .any(|loader| loader.args.iter().flatten().any(|name| *name == copy.name))
+}
+
+/// Mounts a folder of the volume for files.
+pub(in super::super) fn mount_folder(
+    program: &mut Map<String, Value>,
+    name: &str,
+    path: &str,
+) -> Result<(), BackendError> {
+    array(program, "volumeMounts")?.push(json!({"name": FILES_VOLUME, "mountPath": path, "subPath": name}));
+    Ok(())
 }
 
 fn no_image() -> BackendError {
@@ -190,7 +214,7 @@ fn give_folder(
     path: &str,
     variable: &str,
 ) -> Result<(), BackendError> {
-    array(program, "volumeMounts")?.push(json!({"name": FILES_VOLUME, "mountPath": path, "subPath": name}));
+    mount_folder(program, name, path)?;
     set_variable(program, variable, path)
 }
 
@@ -203,7 +227,9 @@ fn set_variable(program: &mut Map<String, Value>, variable: &str, path: &str) ->
 }
 
 fn mount_datasets(spec: &mut Map<String, Value>, copies: &[FolderCopy]) -> Result<(), BackendError> {
-    for copy in copies.iter().filter(|copy| copy.name != WORKDIR && copy.name != CHECKPOINT) {
+    for copy in
+        copies.iter().filter(|copy| ![WORKDIR, CHECKPOINT, wrapper::WRAPPER].contains(&copy.name.as_str()))
+    {
         let mount =
             json!({"name": FILES_VOLUME, "mountPath": copy.path, "subPath": copy.name, "readOnly": true});
         for list in ["initContainers", "containers"] {

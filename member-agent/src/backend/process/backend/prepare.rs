@@ -1,8 +1,8 @@
 //! Turns a pod into a folder with the spec for its shim.
 
 use std::collections::BTreeMap;
-use std::fs::Permissions;
-use std::os::unix::fs::PermissionsExt;
+use std::fs::{File, Permissions};
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use nix::sched::{CpuSet, sched_getaffinity};
@@ -14,8 +14,9 @@ use crate::backend::folder::system;
 use crate::backend::process::container_plan::ContainerPlan;
 use crate::backend::process::gang_ports::Port;
 use crate::backend::process::images::{InImages, Pulled};
+use crate::backend::process::layout::{Layout, can_mount_surroundings};
 use crate::backend::process::template::{self, Machine, PodPlan};
-use crate::backend::process::{disk, files};
+use crate::backend::process::{disk, files, surroundings};
 use crate::backend::{BackendError, PodId, PodSpec, team_cache};
 use crate::shim::clock::{Clock, SystemClock};
 use crate::shim::confidential::Confidential;
@@ -29,27 +30,34 @@ const OPEN_FILES: u64 = 1 << 20;
 const FULL_CACHE: &str = "the namespace's cache is full, so this pod has an empty one; it is emptied when its pods have ended, and \
                           teamCache.size in the member's entry sets its size";
 
+/// What a pod runs in.
+pub(super) enum Host {
+    /// This machine itself.
+    Machine,
+    /// These images, on this machine.
+    Images(Pulled),
+    /// Another machine of a site, whose own runtime may provide images.
+    Site { has_images: bool },
+}
+
 impl ProcessBackend {
     /// Creates the pod's folder and spec. Keeps those of an earlier start with the same id.
-    pub(super) fn prepare(&self, mut pod: PodSpec, pulled: Option<Pulled>) -> Result<Prepared, BackendError> {
+    pub(super) fn prepare(&self, mut pod: PodSpec, host: Host) -> Result<Prepared, BackendError> {
         let (ports, servers) = self.reserve_ports(&mut pod)?;
-        let work = self.folders.work(&pod.id);
-        let cache = self.give_cache(&mut pod, pulled.is_some())?;
+        let layout = self.layout(&pod, &host);
+        let pulled = if let Host::Images(pulled) = host { Some(pulled) } else { None };
+        let cache = self.give_cache(&mut pod, &layout, pulled.as_ref())?;
         let images = self.images.as_deref().zip(pulled);
         let images =
-            images.map(|(images, pulled)| InImages::new(images, pulled, &mut pod, &work, cache.as_deref()));
+            images.map(|(images, pulled)| InImages::new(images, pulled, &mut pod, &layout, cache.as_deref()));
         let images = images.transpose()?;
-        files::add_to_template(&mut pod, &work, images.is_some())?;
-        let pod = &pod;
-        let machine = Machine {
-            inherited: &if images.is_some() { BTreeMap::new() } else { self.inherited_by(pod, &work) },
-            work: &work,
-            can_mount: self.isolation.can_fence(),
-            images: images.as_ref(),
-            limits: &self.limits,
+        files::add_to_template(&mut pod, &layout, images.is_some())?;
+        let mut plan = match &images {
+            Some(images) => self.plan(&pod, &layout, Some(images), &BTreeMap::new())?,
+            None => self.plan_on_machine(&mut pod, &layout)?,
         };
-        let mut plan = template::read(pod, &machine)?;
-        if cache.as_ref().is_some_and(|cache| cache.starts_with(files::scratch(&work))) {
+        let pod = &pod;
+        if cache.as_ref().is_some_and(|cache| cache.starts_with(layout.scratch())) {
             plan.warnings.push(FULL_CACHE.to_owned());
         }
         let (warnings, confidential) =
@@ -62,47 +70,85 @@ impl ProcessBackend {
         if pod.fence.is_some_and(|grant| is_due(grant, plan.grace_ms)) {
             return Err(BackendError::TooLate(pod.id.clone()));
         }
-        if let Some(pod_files) = &pod.files {
-            files::create(pod_files, &work)?;
-        }
-        for container in plan.containers.iter().filter(|container| container.working_dir.starts_with(&work)) {
-            std::fs::create_dir_all(&container.working_dir).map_err(system("make the working folder"))?;
+        files::create(pod.files.as_ref(), &layout)?;
+        let starts = plan.containers.iter().map(|container| layout.real(&container.working_dir));
+        for folder in starts.filter(|folder| folder.starts_with(layout.work())) {
+            std::fs::create_dir_all(folder).map_err(system("make the working folder"))?;
         }
         let mut spec = self.shim_spec(pod, plan, servers, !confidential.is_empty())?;
         spec.datasets.extend(cache);
+        spec.datasets.extend(layout.outside().map(Path::to_owned));
+        if spec.sandbox.is_none() && !self.is_staging {
+            surroundings::give_temporary(&mut spec, &layout);
+        }
         let dir = self.folders.create(&pod.id, &spec)?;
         self.open.add(&pod.id);
         Ok(Prepared { dir, warnings, confidential, ports, cpus: pinned_cpus(pod) })
     }
 
-    /// Returns the variables that a command on the machine starts with.
-    fn inherited_by(&self, pod: &PodSpec, work: &Path) -> BTreeMap<String, String> {
-        let mut inherited = self.inherited.clone();
-        if self.users.is_some() {
-            // The user has no entry in /etc/passwd, and cannot enter the agent's home.
-            inherited.insert("HOME".to_owned(), work.to_string_lossy().into_owned());
-            inherited
-                .extend(["USER", "LOGNAME"].map(|name| (name.to_owned(), pod.identity.namespace.clone())));
+    fn layout(&self, pod: &PodSpec, host: &Host) -> Layout {
+        if let Ok(dir) = self.folders.existing(&pod.id) {
+            return Layout::of(&dir);
         }
-        inherited
+        let can_mount = match host {
+            Host::Machine => self.isolation.can_fence() && can_mount_surroundings(),
+            Host::Images(_) => true,
+            // The steps that a script starts with srun would not see a mount of the shim.
+            Host::Site { has_images } => *has_images,
+        };
+        Layout::choose(pod, &self.folders.of(&pod.id), can_mount)
+    }
+
+    /// Plans a pod whose commands run without images.
+    fn plan_on_machine(&self, pod: &mut PodSpec, layout: &Layout) -> Result<PodPlan, BackendError> {
+        surroundings::drop_shared_memory(pod);
+        let mut inherited = self.inherited.clone();
+        if let Some(uid) = self.user_of(pod)? {
+            surroundings::name_own_user(pod, &mut inherited, layout, uid);
+        } else if !self.is_staging {
+            surroundings::complete_agents_user(&mut inherited, layout);
+        }
+        self.plan(pod, layout, None, &inherited)
+    }
+
+    fn plan(
+        &self,
+        pod: &PodSpec,
+        layout: &Layout,
+        images: Option<&InImages<'_>>,
+        inherited: &BTreeMap<String, String>,
+    ) -> Result<PodPlan, BackendError> {
+        let surroundings = layout.mounted().filter(|_| images.is_none() && !self.is_staging);
+        let machine = Machine {
+            inherited,
+            work: &layout.shown(&layout.work()),
+            surroundings: surroundings.as_deref(),
+            can_mount: self.isolation.can_fence(),
+            images,
+            limits: &self.limits,
+        };
+        template::read(pod, &machine)
     }
 
     /// Returns the folder of the pod's cache, if it wants one. A cache that cannot be used costs time, but fails no job.
-    fn give_cache(&self, pod: &mut PodSpec, has_images: bool) -> Result<Option<PathBuf>, BackendError> {
+    fn give_cache(
+        &self,
+        pod: &mut PodSpec,
+        layout: &Layout,
+        pulled: Option<&Pulled>,
+    ) -> Result<Option<PathBuf>, BackendError> {
         if !team_cache::is_wanted(pod) {
             return Ok(None);
         }
         let shared = self.caches.enter(&pod.id, &pod.identity.namespace, self.user_of(pod)?);
         let shared =
             shared.inspect_err(|error| tracing::warn!(pod = %pod.id, %error, "cannot use the cache"));
-        let folder = shared
-            .unwrap_or_default()
-            .unwrap_or_else(|| files::scratch(&self.folders.work(&pod.id)).join("cache"));
+        let mut folder = shared.unwrap_or_default().unwrap_or_else(|| layout.scratch().join("cache"));
         std::fs::create_dir_all(&folder).map_err(system("make the pod's cache"))?;
-        if has_images {
-            // A team's images have different users. The folder above keeps the machine's users out.
-            std::fs::set_permissions(&folder, Permissions::from_mode(0o777))
-                .map_err(system("open the pod's cache"))?;
+        if let Some((images, pulled)) = self.images.as_ref().zip(pulled) {
+            // A team's images have different users, who cannot write in each other's folders.
+            folder.extend(images.cache_of_user(pod, pulled));
+            open_cache(&folder).map_err(system("open the pod's cache"))?;
         }
         team_cache::announce(pod, &folder.to_string_lossy());
         Ok(Some(folder))
@@ -146,6 +192,14 @@ impl ProcessBackend {
             disk: DiskLimits { pod_bytes: Some(pod_bytes), ..plan.limits },
             active_deadline_ms: plan.active_deadline_ms,
             datasets: pod.data.iter().map(|data| data.files.clone()).collect(),
+            read_only: pod
+                .data
+                .iter()
+                .filter(|data| data.direct.is_none())
+                .map(|data| data.files.clone())
+                .collect(),
+            has_own_shared_memory: true,
+            temporary: None,
         })
     }
 
@@ -184,6 +238,18 @@ pub(super) struct Prepared {
     /// The attempt's reserved ports.
     pub(super) ports: Vec<Port>,
     pub(super) cpus: Option<CpuSet>,
+}
+
+/// Lets every user write a cache. The folder of all caches keeps the machine's users out.
+///
+/// A team's root can write the folder above, so it may have put a link in this one's place.
+fn open_cache(folder: &Path) -> std::io::Result<()> {
+    if !folder.symlink_metadata().is_ok_and(|seen| seen.is_dir()) {
+        crate::file_tree::remove(folder)?;
+        std::fs::create_dir(folder)?;
+    }
+    let opened = File::options().read(true).custom_flags(nix::libc::O_NOFOLLOW).open(folder)?;
+    opened.set_permissions(Permissions::from_mode(0o777))
 }
 
 /// Returns those of a pod's CPUs that the agent may use itself, or `None` if the pod is not pinned to any.

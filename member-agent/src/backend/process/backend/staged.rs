@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::prepare::Prepared;
+use super::prepare::{Host, Prepared};
 use super::{ProcessBackend, ProcessConfig};
 use crate::backend::folder::PodFolders;
 use crate::backend::process::fields::Fields;
@@ -29,10 +29,11 @@ impl ProcessBackend {
         &self.folders
     }
 
-    /// Does the first half of a start. Blocks.
-    pub(crate) fn stage(&self, pod: PodSpec) -> Result<Staged, BackendError> {
+    /// Does the first half of a start. `has_images` tells whether the site's runtime will run it in images. Blocks.
+    pub(crate) fn stage(&self, pod: PodSpec, has_images: bool) -> Result<Staged, BackendError> {
         let id = pod.id.clone();
-        let prepared = self.prepare(pod, None).inspect_err(|_| self.caches.leave(&id))?;
+        let prepared =
+            self.prepare(pod, Host::Site { has_images }).inspect_err(|_| self.caches.leave(&id))?;
         Ok(Staged { dir: prepared.dir, warnings: prepared.warnings, confidential: prepared.confidential })
     }
 

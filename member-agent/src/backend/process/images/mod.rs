@@ -11,6 +11,7 @@ mod security;
 
 use std::path::{Path, PathBuf};
 
+use crate::backend::{PodSpec, team_cache};
 use anyhow::Context;
 use muster_container::{UserIds, cdi};
 pub use muster_images::Registries;
@@ -20,7 +21,6 @@ use muster_model::ImageUse;
 pub(crate) use self::devices::check_gpus;
 pub(crate) use self::plan::InImages;
 pub(crate) use self::pulls::{PULLING, Pulled, Pulls, logins_of};
-use crate::backend::PodSpec;
 
 /// The `images` of a member's entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,6 +74,22 @@ pub fn check_machine(folder: &Path) -> anyhow::Result<&'static str> {
 }
 
 impl Images {
+    /// Returns the subfolder of a team's cache for the user of a pod's program. Root has none, and neither has anybody
+    /// where all files belong to the agent's user.
+    pub(crate) fn cache_of_user(&self, pod: &PodSpec, pulled: &Pulled) -> Option<String> {
+        let spec = &pod.template["spec"];
+        let program = &spec["containers"][0];
+        let named =
+            [program, spec].into_iter().find_map(|part| part["securityContext"]["runAsUser"].as_u64());
+        let image = pulled.by_container.get(program["name"].as_str()?)?;
+        let of_image =
+            image.config.user.as_deref().and_then(|user| user.split(':').next()).unwrap_or_default();
+        let user = named.map_or_else(|| of_image.to_owned(), |uid| uid.to_string());
+        let is_root = ["", "0", "root"].contains(&user.as_str());
+        // One name has different numbers in different images, so only a number can share a folder.
+        (self.user_ids == UserIds::All && !is_root).then(|| team_cache::folder_of(user.parse().ok(), program))
+    }
+
     /// Fails if the machine cannot run containers. Their commands must not run on the machine instead.
     pub(crate) fn open(settings: ImageSettings, state: &Path) -> anyhow::Result<Images> {
         let user_ids = muster_container::probe(state)?;

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use muster_container::cdi::Edits;
 use muster_container::{Container, Mount, Root, Source, UserIds};
 use muster_images::Image;
+use muster_model::Surroundings;
 use serde_json::json;
 
 use super::pulls::Pulled;
@@ -13,7 +14,8 @@ use super::security::Security;
 use super::{Images, devices};
 use crate::backend::process::container_plan::ContainerPlan;
 use crate::backend::process::fields::{Fields, refuse};
-use crate::backend::process::{files, hosts};
+use crate::backend::process::hosts;
+use crate::backend::process::layout::Layout;
 use crate::backend::{BackendError, PodSpec, RefusalReason};
 use crate::shim::spec::{MountSpec, Sandbox, VOLUMES_FOLDER};
 
@@ -29,8 +31,7 @@ pub(crate) struct InImages<'a> {
     images: &'a Images,
     pulled: Pulled,
     devices: Edits,
-    /// The pod's own working folder.
-    work: PathBuf,
+    layout: &'a Layout,
     /// The mounts of the first container: the pod's folders and its cache.
     of_program: Vec<Mount>,
     /// Those of them that its user owns.
@@ -43,7 +44,7 @@ impl<'a> InImages<'a> {
         images: &'a Images,
         pulled: Pulled,
         pod: &mut PodSpec,
-        work: &Path,
+        layout: &'a Layout,
         cache: Option<&Path>,
     ) -> Result<InImages<'a>, BackendError> {
         let shared_memory =
@@ -53,11 +54,24 @@ impl<'a> InImages<'a> {
             shared_memory,
             &[json!({"name": "muster-shm", "mountPath": "/dev/shm"})],
         );
-        let owned = files::folders(pod, work);
-        let of_program =
-            owned.iter().map(PathBuf::as_path).chain(cache).map(|path| same_path(path, false)).collect();
+        let mut owned = Vec::new();
+        if pod.files.is_some() || layout.mounted().is_some() {
+            owned = layout.own_folders();
+        }
+        if let Some(files) = &pod.files {
+            owned.push(layout.scratch());
+            owned.extend(files.outputs.map(|_| layout.outputs()));
+        }
+        let mut of_program = Vec::from_iter(layout.mounted().map(|folder| Mount {
+            source: Source::Machine(folder),
+            target: Surroundings::ROOT.into(),
+            is_read_only: false,
+        }));
+        let unmoved = owned.iter().map(PathBuf::as_path).filter(|folder| layout.shown(folder) == *folder);
+        of_program.extend(unmoved.chain(cache).map(|path| same_path(path, false)));
+        let owned = owned.iter().map(|folder| layout.shown(folder)).collect();
         let devices = devices::of(pod, &images.settings)?;
-        let mut all = InImages { images, pulled, devices, work: work.to_owned(), of_program, owned };
+        let mut all = InImages { images, pulled, devices, layout, of_program, owned };
         all.place_checkpoint(pod);
         Ok(all)
     }
@@ -71,9 +85,9 @@ impl<'a> InImages<'a> {
         let start = self.start(pod, image, true);
         let Some(checkpoint) = pod.files.as_mut().and_then(|files| files.checkpoint.as_mut()) else { return };
         let target = start.join(&checkpoint.path);
-        if !target.starts_with(&self.work) {
+        if !self.layout.real(&target).starts_with(self.layout.work()) {
             checkpoint.path = CHECKPOINT_FOLDER.into();
-            let source = Source::Volume { folder: self.work.clone(), sub_path: CHECKPOINT_FOLDER.into() };
+            let source = Source::Volume { folder: self.layout.work(), sub_path: CHECKPOINT_FOLDER.into() };
             self.of_program.push(Mount { source, target, is_read_only: false });
         }
     }
@@ -82,7 +96,7 @@ impl<'a> InImages<'a> {
     fn start(&self, pod: &PodSpec, image: &Image, is_program: bool) -> PathBuf {
         let has_workdir = pod.files.as_ref().is_some_and(|files| files.workdir.is_some());
         if is_program && has_workdir {
-            return self.work.clone();
+            return self.layout.shown(&self.layout.work());
         }
         Path::new("/").join(image.config.working_dir.as_deref().unwrap_or_default())
     }
@@ -109,6 +123,11 @@ impl<'a> InImages<'a> {
         let is_program = pod.template["spec"]["containers"][0]["name"] == *plan.name;
         plan.argv = argv(image, container, std::mem::take(&mut plan.argv))?;
         self.add_variables(&mut plan.env, image);
+        let shown =
+            |folder: Option<PathBuf>| folder.filter(|_| is_program).map(|real| self.layout.shown(&real));
+        if let Some(temporary) = shown(self.layout.temporary()) {
+            plan.env.entry("TMPDIR".to_owned()).or_insert_with(|| temporary.to_string_lossy().into_owned());
+        }
         let working_dir = container.text("workingDir")?.unwrap_or_default();
         plan.working_dir = self.start(pod, image, is_program).join(working_dir).components().collect();
         if let Some(signal) =
@@ -137,6 +156,7 @@ impl<'a> InImages<'a> {
             user_ids,
             user,
             privileges: security.privileges(user_ids, warnings)?,
+            spare_home: shown(self.layout.home()),
             owned: if is_program { self.owned.clone() } else { Vec::new() },
         });
         Ok(())
@@ -161,7 +181,7 @@ impl<'a> InImages<'a> {
         let MountSpec { volume, sub_path, target, read_only } = mount;
         let source = match volume.as_str() {
             "" => Source::Machine(sub_path),
-            name => Source::Volume { folder: self.work.with_file_name(VOLUMES_FOLDER).join(name), sub_path },
+            name => Source::Volume { folder: self.layout.pod().join(VOLUMES_FOLDER).join(name), sub_path },
         };
         Mount { source, target, is_read_only: read_only }
     }

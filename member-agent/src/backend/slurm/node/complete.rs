@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use muster_model::Surroundings;
+
 use super::LEFT_VARIABLE;
 use super::layout::{GPU_VARIABLES, Layout};
 use crate::backend::slurm::records::{Allocation, Task, TaskImage, address_mark};
 use crate::shim::confidential::Confidential;
-use crate::shim::spec::{ContainerSpec, SCRATCH_FOLDER, ShimSpec};
+use crate::shim::spec::{ContainerSpec, SCRATCH_FOLDER, SURROUNDINGS_FOLDER, ShimSpec};
 
 /// Libraries such as Lightning and Open MPI change their behaviour when they see these, and the pod would act differently here.
 const HIDDEN: [&str; 5] = ["SLURM", "SRUN_", "SBATCH_", "PMI", LEFT_VARIABLE];
@@ -27,8 +29,16 @@ impl Setting<'_> {
         self.layout.gpus(self.allocation.needs.gpus as usize, self.task.gpus)
     }
 
-    pub(super) fn complete(&self, spec: &mut ShimSpec, confidential: &mut Confidential) {
-        let inherited = self.inherited();
+    /// `local` is the pod's folder on this node.
+    pub(super) fn complete(&self, spec: &mut ShimSpec, confidential: &mut Confidential, local: &Path) {
+        let mut inherited = self.inherited();
+        // The steps of a script run beside its pod, also on other nodes, and must share these places with it.
+        spec.has_own_shared_memory = !self.calls_srun();
+        if !self.calls_srun() {
+            let temporary = local.join(Surroundings::TEMPORARY);
+            inherited.insert("TMPDIR".to_owned(), temporary.to_string_lossy().into_owned());
+            spec.temporary = Some(temporary);
+        }
         for container in &mut spec.containers {
             container.log = self.dir.join(&container.log);
             container.env.remove(GPU_VARIABLES[0]);
@@ -46,6 +56,13 @@ impl Setting<'_> {
                 let prefix = self.runtime_command(image, container, &spec.datasets);
                 for argv in std::iter::once(&mut container.argv).chain(&mut secret.argv) {
                     argv.splice(0..0, prefix.iter().cloned());
+                }
+                if self.surroundings().is_some() {
+                    // The runtime enters the working folder, which only it can show.
+                    container.working_dir = self.dir.to_owned();
+                    let temporary = format!("{}/{}", Surroundings::ROOT, Surroundings::TEMPORARY);
+                    let own = container.env.get("TMPDIR").cloned();
+                    container.env.insert("APPTAINERENV_TMPDIR".to_owned(), own.unwrap_or(temporary));
                 }
                 pass_into_image(&mut container.env);
                 pass_into_image(&mut secret.env);
@@ -69,11 +86,20 @@ impl Setting<'_> {
         }
     }
 
+    fn calls_srun(&self) -> bool {
+        self.allocation.needs.tasks_per_node.is_some()
+    }
+
+    /// Returns the folder that a pod with images gets at `/muster`.
+    fn surroundings(&self) -> Option<std::path::PathBuf> {
+        let folder = self.dir.join(SURROUNDINGS_FOLDER);
+        folder.symlink_metadata().is_ok_and(|seen| seen.is_dir()).then_some(folder)
+    }
+
     /// Returns the variables of the batch script, after the site's setup lines.
     fn inherited(&self) -> BTreeMap<String, String> {
-        let calls_srun = self.allocation.needs.tasks_per_node.is_some();
         let is_hidden = |name: &str| HIDDEN.iter().any(|prefix| name.starts_with(prefix));
-        let is_shown = |name: &str| calls_srun || name.starts_with("SLURM_CONF") || !is_hidden(name);
+        let is_shown = |name: &str| self.calls_srun() || name.starts_with("SLURM_CONF") || !is_hidden(name);
         let all = std::env::vars_os()
             .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
         let mut shown: BTreeMap<_, _> = all.filter(|(name, _)| is_shown(name)).collect();
@@ -118,7 +144,9 @@ impl Setting<'_> {
         }
         let targets = container.mounts.iter().map(|mount| mount.target.as_path());
         let folders = [self.dir].into_iter().chain(datasets.iter().map(AsRef::as_ref)).chain(targets);
-        for bind in folders.map(text).chain(image.binds.iter().cloned()) {
+        let surroundings =
+            self.surroundings().map(|folder| format!("{}:{}", folder.display(), Surroundings::ROOT));
+        for bind in folders.map(text).chain(surroundings).chain(image.binds.iter().cloned()) {
             words.extend(["--bind".to_owned(), bind]);
         }
         words.push(text(&image.file));

@@ -184,7 +184,7 @@ impl Keeper<'_> {
         );
         fs::create_dir_all(self.setting.dir.join(SCRATCH_FOLDER))
             .context("create the pod's scratch folder")?;
-        self.setting.complete(&mut spec, &mut confidential);
+        self.setting.complete(&mut spec, &mut confidential, &self.status.local_folder);
         spec.boot_id = boot_id().context("read the boot id")?;
         spec.keeper = Some(ProcessIdentity::of_self().context("identify the keeper")?);
         self.logs = spec.containers.iter().map(|container| (container.log.clone(), 0)).collect();

@@ -1,0 +1,110 @@
+//! Decides which processes get SIGTERM, and when. Pure.
+//!
+//! Signalling only the first process fails behind a script, because a shell passes nothing on. Signalling all of them
+//! fails too, because a program needs its workers to finish the batch before it saves. So the signal goes through
+//! shells and stops at the first other process, which knows best how to end its own children.
+//!
+//! A command that a shell starts afterwards is left alone, since that is how a trap saves. Each process gets the signal
+//! only once, because many programs take a second one as the order to give up.
+
+use std::collections::BTreeSet;
+
+use muster_model::mutant;
+
+use super::roles::Role;
+use super::table::OUTSIDE;
+
+/// One live process of a pod.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Process {
+    pub pid: i32,
+    pub parent: i32,
+    /// Tells the process from a later one with its id.
+    pub start_ticks: u64,
+    pub role: Role,
+    /// Whether it survives the signal, at least for a moment.
+    pub handles_sigterm: bool,
+}
+
+/// The progress of one stop.
+pub(super) struct StopOrder {
+    /// The process that adopts orphans.
+    root: i32,
+    /// When all other processes get the signal; `None` once they have.
+    halfway_ms: Option<u64>,
+    signalled: BTreeSet<(i32, u64)>,
+    /// Whether the signal cuts a program off; `None` before the first step.
+    has_killed: Option<bool>,
+}
+
+impl StopOrder {
+    pub fn new(root: i32, halfway_ms: u64) -> StopOrder {
+        StopOrder { root, halfway_ms: Some(halfway_ms), signalled: BTreeSet::new(), has_killed: None }
+    }
+
+    pub fn hurry(&mut self, halfway_ms: u64) {
+        self.halfway_ms = self.halfway_ms.map(|known| known.min(halfway_ms));
+    }
+
+    /// Returns the processes to signal now. A shell comes before its commands, or it would go on to its next line.
+    pub fn step(&mut self, table: &[Process], now_ms: u64) -> Vec<i32> {
+        let mut tops: Vec<&Process> = children(table, self.root).collect();
+        if self.has_killed.is_none() {
+            self.has_killed = Some(tops.iter().any(|top| is_cut_off(table, top)));
+            tops.extend(children(table, OUTSIDE));
+        }
+        let mut due = Vec::new();
+        for top in tops {
+            self.reach(table, top, &mut due);
+        }
+        let is_halfway = self.halfway_ms.take_if(|halfway_ms| *halfway_ms <= now_ms).is_some();
+        if is_halfway || mutant!(workers_are_signalled_at_once) {
+            let others = table.iter().filter(|process| self.signalled.insert(identity(process)));
+            due.extend(others.map(|process| process.pid));
+        }
+        due
+    }
+
+    /// Whether the signal has ended a program at whatever it was doing.
+    pub fn has_killed(&self) -> bool {
+        self.has_killed == Some(true)
+    }
+
+    /// Adds a process that has had no signal, and the commands of such a shell.
+    fn reach(&mut self, table: &[Process], process: &Process, due: &mut Vec<i32>) {
+        if process.role == Role::Filter || !self.signalled.insert(identity(process)) {
+            return;
+        }
+        due.push(process.pid);
+        if mutant!(signals_stop_at_shells) {
+            return;
+        }
+        if process.role == Role::Shell {
+            children(table, process.pid).for_each(|child| self.reach(table, child, due));
+        }
+    }
+}
+
+/// Whether the work of a process ends at the signal, without a chance to complete a save.
+///
+/// A shell or a launcher has no work of its own while it waits for a program. A shell that only sleeps between its
+/// commands is the program itself.
+fn is_cut_off(table: &[Process], process: &Process) -> bool {
+    let works = |child: &&Process| !matches!(child.role, Role::Filter | Role::Bystander);
+    let commands: Vec<&Process> = children(table, process.pid).filter(works).collect();
+    match process.role {
+        Role::Filter | Role::Bystander => false,
+        Role::Shell | Role::Launcher if !commands.is_empty() => {
+            commands.iter().any(|command| is_cut_off(table, command))
+        }
+        Role::Shell | Role::Launcher | Role::Program => !process.handles_sigterm,
+    }
+}
+
+fn children(table: &[Process], parent: i32) -> impl Iterator<Item = &Process> {
+    table.iter().filter(move |process| process.parent == parent)
+}
+
+fn identity(process: &Process) -> (i32, u64) {
+    (process.pid, process.start_ticks)
+}

@@ -1,0 +1,97 @@
+//! The order of a stop. A table is written as `PID<PARENT COMMAND` for each process, separated by commas. A command
+//! that ends with `!` handles SIGTERM, and one that begins with `|` reads a pipe.
+
+use super::order::{Process, StopOrder};
+use super::roles::Role;
+
+const HALFWAY_MS: u64 = 15_000;
+
+fn table(text: &str) -> Vec<Process> {
+    let process = |row: &str| {
+        let (ids, command) = row.split_once(' ').unwrap();
+        let (pid, parent) = ids.split_once('<').unwrap();
+        let words: Vec<&str> = command.trim_matches(['|', '!']).split(' ').collect();
+        Process {
+            pid: pid.parse().unwrap(),
+            parent: parent.parse().unwrap(),
+            start_ticks: 0,
+            role: Role::of(&words, command.starts_with('|')),
+            handles_sigterm: command.ends_with('!'),
+        }
+    };
+    text.split(", ").map(process).collect()
+}
+
+/// Each row has a time, the table at that time, and the processes that get the signal.
+#[track_caller]
+fn check(rows: &[(u64, &str, &[i32])]) {
+    let mut order = StopOrder::new(1, HALFWAY_MS);
+    for (now_ms, text, due) in rows {
+        assert_eq!(order.step(&table(text), *now_ms), *due, "{text}");
+    }
+}
+
+#[test]
+fn the_signal_passes_shells_and_spares_workers() {
+    check(&[
+        (0, "2<1 /bin/bash job.sh, 3<2 -sh, 4<3 python train.py!, 5<4 python train.py", &[2, 3, 4]),
+        (100, "4<1 python train.py!, 5<4 python train.py", &[]),
+        (HALFWAY_MS, "4<1 python train.py!, 5<4 python train.py", &[5]),
+        (HALFWAY_MS + 100, "4<1 python train.py!, 6<4 cp", &[]),
+    ]);
+}
+
+#[test]
+fn orphans_get_the_signal_when_their_parent_ends() {
+    check(&[
+        (0, "2<1 python /bin/accelerate launch, 3<2 sh, 4<3 python train.py!", &[2]),
+        (100, "3<1 sh, 4<3 python train.py!", &[3, 4]),
+    ]);
+}
+
+#[test]
+fn a_trap_runs_its_commands_undisturbed() {
+    check(&[(0, "2<1 sh!, 3<2 sleep", &[2, 3]), (100, "2<1 sh!, 4<2 cp state out", &[])]);
+}
+
+#[test]
+fn the_reader_of_a_log_outlives_the_program() {
+    check(&[
+        (0, "2<1 bash, 3<2 python train.py!, 4<2 |tee log, 5<2 cat rows", &[2, 3, 5]),
+        (100, "3<1 python train.py!, 4<1 |tee log", &[]),
+    ]);
+}
+
+#[test]
+fn the_command_of_an_exec_is_stopped_too() {
+    check(&[(0, "2<1 sh, 3<0 bash!, 4<3 python train.py!", &[2, 3, 4])]);
+}
+
+#[test]
+fn a_program_without_a_handler_is_killed() {
+    for (text, is_killed) in [
+        ("2<1 python train.py", true),
+        ("2<1 python train.py!, 3<2 python train.py", false),
+        ("2<1 bash, 3<2 python train.py!, 4<2 |tee, 5<2 nvidia-smi -l", false),
+        ("2<1 bash!, 3<2 python train.py, 4<3 wandb-core!", true),
+        ("2<1 sh, 3<2 sleep 1", true),
+        ("2<1 bash, 3<2 sh!, 4<3 sleep 1", false),
+        ("2<1 python3 /bin/torchrun!, 3<2 python3 -u train.py", true),
+        ("2<1 python3 -u -m torch.distributed.run!, 3<2 python3 -u train.py!", false),
+        ("2<1 time, 3<2 python train.py!", false),
+        ("2<1 python train.py!, 3<0 vim", false),
+    ] {
+        let mut order = StopOrder::new(1, HALFWAY_MS);
+        order.step(&table(text), 0);
+        assert_eq!(order.has_killed(), is_killed, "{text}");
+    }
+}
+
+#[cfg(debug_assertions)]
+#[test]
+fn mutants_of_the_order_are_caught() {
+    muster_model::mutants::assert_each_is_caught(&[
+        ("signals_stop_at_shells", the_signal_passes_shells_and_spares_workers),
+        ("workers_are_signalled_at_once", the_signal_passes_shells_and_spares_workers),
+    ]);
+}

@@ -1,0 +1,76 @@
+//! Tells from a command line what a process does for its pod.
+
+/// Shells pass no signal on to their commands.
+const SHELLS: [&str; 11] =
+    ["sh", "ash", "bash", "dash", "ksh", "mksh", "zsh", "fish", "csh", "tcsh", "busybox"];
+/// Programs that only start others.
+const LAUNCHERS: [&str; 20] = [
+    "accelerate",
+    "conda",
+    "deepspeed",
+    "deepspeed.launcher.launch",
+    "dumb-init",
+    "make",
+    "mamba",
+    "micromamba",
+    "mpiexec",
+    "mpirun",
+    "pixi",
+    "sudo",
+    "time",
+    "timeout",
+    "tini",
+    "torch.distributed.launch",
+    "torch.distributed.run",
+    "torchrun",
+    "uv",
+    "xargs",
+];
+/// Programs that pass a log on if they read a pipe, as in `python train.py | tee train.log`.
+const FILTERS: [&str; 10] = ["awk", "cat", "gawk", "grep", "gzip", "sed", "stdbuf", "tee", "tr", "ts"];
+/// Programs that scripts commonly leave running, and that write no save.
+const BYSTANDERS: [&str; 6] = ["nvidia-smi", "sleep", "sshd", "tail", "tensorboard", "watch"];
+
+/// The part that a process plays in a stop.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    /// It gets the signal together with its commands.
+    Shell,
+    /// It gets the signal, and is trusted to pass it on. If it dies instead, its children are orphans.
+    Launcher,
+    /// It ends with its input. If it died first, the program's next line of log would kill the program.
+    Filter,
+    /// Its death loses nothing.
+    Bystander,
+    Program,
+}
+
+impl Role {
+    /// `reads_pipe` tells whether its standard input is a pipe.
+    pub(super) fn of(words: &[&str], reads_pipe: bool) -> Role {
+        let name = program_name(words);
+        if SHELLS.contains(&name) {
+            Role::Shell
+        } else if LAUNCHERS.contains(&name) {
+            Role::Launcher
+        } else if FILTERS.contains(&name) && reads_pipe {
+            Role::Filter
+        } else if BYSTANDERS.contains(&name) {
+            Role::Bystander
+        } else {
+            Role::Program
+        }
+    }
+}
+
+/// Returns the name of the executable, or that of the script or module if the executable is Python.
+///
+/// A script with `#!/bin/bash` has its interpreter as the first word, and a login shell's name begins with a dash.
+fn program_name<'a>(words: &[&'a str]) -> &'a str {
+    let mut names = words.iter().map(|word| word.rsplit('/').next().unwrap_or_default());
+    let executable = names.next().unwrap_or_default().trim_start_matches('-');
+    if !executable.starts_with("python") {
+        return executable;
+    }
+    names.find(|name| !name.starts_with('-')).unwrap_or(executable)
+}
