@@ -1,35 +1,34 @@
-//! Decides which parts of a checkpoint folder are likely whole. Pure.
+//! Decides which parts of a checkpoint folder are likely whole, and so what the next checkpoint holds. Pure.
 //!
-//! Without a marker, the folder is one part. With one, each subfolder is a part of its own, and the files beside those
-//! subfolders form the *loose* part. That one is never left out, because it may name the subfolder to resume from.
+//! A part that is not whole holds back no other. The checkpoint gets its last stored version, if there is one.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use muster_files::{Content, Entry};
 use muster_model::mutant;
 
+use super::formats::{SAVE_EXTENSION, is_event_file, is_log, is_settings, numbers, series};
 use super::merge::{Contents, Held};
+use super::parts::{Kind, Part, divide, join};
+use super::saves::{self, Standing, follows};
 
-/// Files that are judged together.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Part {
-    /// The subfolder; empty for the loose part.
-    pub name: PathBuf,
-    pub entries: Vec<Held>,
-}
-
-/// The reason to believe that a part is whole.
-#[derive(Clone, Copy, Debug)]
+/// What is known about the programs at a look.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Evidence {
-    /// It has not changed for long enough before this time, and the program still runs.
-    Settled(Instant),
-    /// The program has ended, and wrote the part's marker last.
-    NewMarker,
-    /// The program has exited with 0.
+    /// They ran at this time.
+    Running(Instant),
+    /// They ran at this time, but after a signal. One may rest without having finished a save.
+    Stopping(Instant),
+    /// They have ended, perhaps within a save.
+    Killed,
+    /// They have ended after a signal that each of them handled.
+    Orderly,
+    /// They have exited with 0 after a signal.
     CleanExit,
+    /// They have done their work.
+    Finished,
 }
 
 /// The reason why there is nothing to store.
@@ -37,40 +36,73 @@ pub(super) enum Evidence {
 pub(super) enum Obstacle {
     /// The program has written nothing but logs since the last checkpoint.
     NothingNew,
-    /// The part with this file keeps changing.
+    /// The part with this file keeps changing, or nothing shows that it is whole.
     Changing(PathBuf),
-    /// No new subfolder has the marker.
+    /// This save is not complete.
+    Unfinished(PathBuf),
+    /// No new subfolder has the job's marker.
     NoMarker,
+}
+
+/// The content of the next checkpoint.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Choice {
+    pub parts: Vec<Part>,
+    /// The entries that it takes from the last one.
+    pub carried: Vec<Entry>,
+    /// Whether it has more of the program's progress than the last one.
+    pub has_new_save: bool,
 }
 
 /// The memory of earlier looks at one slot's folders.
 pub(super) struct Judge {
-    marker: Option<Arc<str>>,
+    marker: Option<PathBuf>,
     settle: Duration,
     /// The last checkpoint that was stored or restored.
     pub stored: Contents,
+    /// Files that count as no news, although they are not stored.
+    pub outdated: Contents,
     /// Each part's fingerprint, and the time of the look that first found it.
     seen: BTreeMap<PathBuf, (u64, Instant)>,
+    /// The fewest files that the stored saves of each series have.
+    sizes: BTreeMap<PathBuf, usize>,
 }
 
 impl Judge {
-    pub fn new(marker: Option<Arc<str>>, settle: Duration) -> Judge {
-        Judge { marker, settle, stored: Contents::default(), seen: BTreeMap::new() }
+    pub fn new(marker: Option<&str>, settle: Duration) -> Judge {
+        let marker = marker.map(PathBuf::from);
+        Judge {
+            marker,
+            settle,
+            stored: Contents::default(),
+            outdated: Contents::default(),
+            seen: BTreeMap::new(),
+            sizes: BTreeMap::new(),
+        }
+    }
+
+    /// Notes the last checkpoint.
+    pub fn remember(&mut self, stored: Contents) {
+        let held = stored.held();
+        let saves = saves::find(&held, self.marker.as_deref(), &BTreeSet::new());
+        self.sizes.clear();
+        for part in divide(held, &saves, self.marker.is_none()).iter().filter(|part| part.is_marked()) {
+            let size = self.sizes.entry(series(&part.name)).or_insert(usize::MAX);
+            *size = part.files().count().min(*size);
+        }
+        self.stored = stored;
     }
 
     /// Divides a merged folder into parts, and remembers those that have changed. `now` is the end of the look.
-    pub fn look(&mut self, merged: Vec<Held>, now: Instant) -> Vec<Part> {
-        let containers = self.containers(&merged);
-        let mut parts = vec![Part::default()];
-        for held in merged {
-            let name = &held.entry().name;
-            if let Some(part) = parts[1..].last_mut().filter(|part| name.starts_with(&part.name)) {
-                part.entries.push(held);
-            } else if held.is_folder() && containers.as_ref().is_some_and(|all| !all.contains(name)) {
-                parts.push(Part { name: name.clone(), entries: vec![held] });
-            } else {
-                parts[0].entries.push(held);
-            }
+    /// The saves in `incomplete` lack the files of some pod.
+    pub fn look(&mut self, merged: Vec<Held>, incomplete: &[PathBuf], now: Instant) -> Vec<Part> {
+        let mut saves = saves::find(&merged, self.marker.as_deref(), &self.sizes.keys().cloned().collect());
+        saves.extend(incomplete.iter().map(|save| (save.clone(), Standing::Unfinished)));
+        let mut parts = divide(merged, &saves, self.marker.is_none());
+        // While a program replaces its only save, the rest of the folder is no checkpoint.
+        let is_between_saves = !self.sizes.is_empty() && parts.iter().any(Part::is_unfinished);
+        if self.marker.is_none() && !is_between_saves && !parts.iter().any(Part::is_marked) {
+            parts = join(parts);
         }
         let before = std::mem::take(&mut self.seen);
         for part in &parts {
@@ -81,144 +113,254 @@ impl Judge {
         parts
     }
 
-    /// Returns the parts of the last look that make the next checkpoint.
-    pub fn choose(&self, parts: &[Part], evidence: Evidence) -> Result<Vec<Part>, Obstacle> {
-        let is_whole = |part: &Part| match evidence {
-            Evidence::Settled(now) => {
-                self.seen.get(&part.name).is_some_and(|(_, since)| *since + self.settle <= now)
-            }
-            Evidence::NewMarker => !self.is_new(part) || self.ends_with_marker(part, parts),
-            Evidence::CleanExit => true,
-        };
-        self.select(parts, is_whole, matches!(evidence, Evidence::CleanExit))
-    }
-
-    /// Returns those of the uploaded parts that a later look has found unchanged.
-    pub fn confirm(&self, mut sent: Vec<Part>, later: &[Part]) -> Result<Vec<Part>, Obstacle> {
-        if mutant!(changed_folders_are_stored) {
-            return Ok(sent);
+    /// Returns the next checkpoint, given the parts of the last look.
+    pub fn choose(&self, parts: &[Part], evidence: Evidence) -> Result<Choice, Obstacle> {
+        if evidence == Evidence::Finished {
+            let has_files = parts.iter().flat_map(|part| &part.entries).any(|held| !held.is_folder());
+            let everything = Choice { parts: parts.to_vec(), carried: Vec::new(), has_new_save: true };
+            return if has_files { Ok(everything) } else { Err(Obstacle::NothingNew) };
         }
-        let prints: BTreeMap<&Path, u64> =
-            sent.iter().map(|part| (&*part.name, part.fingerprint())).collect();
-        // A subfolder without its marker is left out anyway, whether it changed or not.
-        let is_whole = |part: &Part| match prints.get(&*part.name) {
-            Some(print) => *print == part.fingerprint(),
-            None => !part.is_loose() && !self.is_marked(part),
-        };
-        let kept = self.select(later, is_whole, false)?;
-        let names: BTreeSet<&Path> = kept.iter().map(|part| &*part.name).collect();
-        sent.retain(|part| names.contains(&*part.name));
-        Ok(sent)
+        let parts: Vec<Part> = parts.iter().cloned().map(without_begun_files).collect();
+        let verdicts = Verdicts::new(self, &parts, evidence);
+        self.select(&parts, |part| verdicts.is_whole(part))
     }
 
-    /// Whether a part has the marker, or needs none.
-    pub fn is_marked(&self, part: &Part) -> bool {
-        self.marker.is_none() || self.marker_of(part).is_some()
-    }
-
-    fn select(
+    /// Leaves out the parts that changed during their upload. A save that is gone since is still a good one.
+    pub fn confirm(
         &self,
-        parts: &[Part],
-        is_whole: impl Fn(&Part) -> bool,
-        is_final: bool,
-    ) -> Result<Vec<Part>, Obstacle> {
-        let mut kept = Vec::new();
+        first: &[Part],
+        chosen: &Choice,
+        unsent: &BTreeSet<PathBuf>,
+        later: &[Part],
+    ) -> Result<Choice, Obstacle> {
+        let later: BTreeMap<&Path, &Part> = later.iter().map(|part| (&*part.name, part)).collect();
+        let mut confirmed = BTreeSet::new();
+        for part in &chosen.parts {
+            let has_changed = match later.get(&*part.name) {
+                Some(later) => {
+                    part.is_save()
+                        && without_begun_files((*later).clone()).fingerprint() != part.fingerprint()
+                }
+                None => part.kind == Kind::Plain,
+            };
+            // Each of Lightning's files is whole by its own content.
+            let has_changed = has_changed && part.kind != Kind::Files && !mutant!(changed_folders_are_stored);
+            if !has_changed && !part.files().any(|held| unsent.contains(held.name())) {
+                confirmed.insert(&*part.name);
+            }
+        }
+        let parts: Vec<Part> = first.iter().cloned().map(without_begun_files).collect();
+        self.select(&parts, |part| confirmed.contains(&*part.name))
+    }
+
+    fn select(&self, parts: &[Part], is_whole: impl Fn(&Part) -> bool) -> Result<Choice, Obstacle> {
+        let saves: BTreeMap<&Path, &Part> =
+            parts.iter().filter(|it| it.is_save()).map(|it| (&*it.name, it)).collect();
+        let mut choice = Choice::default();
         let mut obstacle = None;
         for part in parts {
-            if is_whole(part) {
-                kept.extend((part.is_loose() || self.is_marked(part)).then_some(part));
-                continue;
+            let is_kept = match &part.kind {
+                Kind::Pointer(name) => match saves.get(&**name) {
+                    // The pointer's older version may name a save that the program has removed.
+                    Some(save) if save.is_marked() && !is_whole(save) && !self.stored.has_name(name) => {
+                        return Err(changing(save));
+                    }
+                    save => save.is_some_and(|save| is_whole(save)),
+                },
+                _ => is_whole(part),
+            };
+            if is_kept {
+                choice.has_new_save |= self.is_progress(part);
+                choice.parts.push(part.clone());
+            } else if part.kind == Kind::Plain {
+                return Err(if self.is_new(part) { changing(part) } else { Obstacle::NothingNew });
+            } else {
+                choice.carried.extend(self.stored_version(part));
+                if part.is_save() && self.is_new(part) {
+                    obstacle =
+                        Some(if part.is_unfinished() { self.unfinished(part) } else { changing(part) });
+                }
             }
-            let changing =
-                Obstacle::Changing(part.newest().map_or(&part.name, |held| &held.entry().name).clone());
-            // Without a subfolder that is being rewritten, the new checkpoint would be worse than the last.
-            if part.is_loose() || self.stored.has_name(&part.name) {
-                return Err(changing);
-            }
-            obstacle = Some(changing);
         }
-        let has_marked = kept.iter().any(|part| self.is_marked(part));
-        // A program that has finished may leave its result beside the subfolders.
-        let has_news = kept.iter().any(|part| self.is_new(part) && (is_final || self.is_marked(part)));
-        if has_marked && has_news {
-            return Ok(kept.into_iter().cloned().collect());
+        let has_save = choice.parts.iter().any(|part| part.is_marked());
+        let has_news = choice.parts.iter().any(|part| self.is_new(part));
+        if choice.has_new_save || (has_save && has_news && obstacle.is_none()) {
+            return Ok(choice);
         }
-        let lacks_marker = parts.iter().any(|part| self.is_new(part));
+        let lacks_marker = self.marker.is_some() && !has_save && parts.iter().any(|part| self.is_new(part));
         Err(obstacle.unwrap_or(if lacks_marker { Obstacle::NoMarker } else { Obstacle::NothingNew }))
     }
 
+    fn unfinished(&self, part: &Part) -> Obstacle {
+        if self.marker.is_some() { Obstacle::NoMarker } else { Obstacle::Unfinished(part.name.clone()) }
+    }
+
     fn is_new(&self, part: &Part) -> bool {
-        part.files().any(|held| !self.stored.has(held.entry()))
+        part.files().any(|held| !self.stored.has(held.entry()) && !self.outdated.has(held.entry()))
     }
 
-    fn marker_of<'a>(&self, part: &'a Part) -> Option<&'a Held> {
-        let name = part.name.join(self.marker.as_deref()?);
-        part.entries.iter().find(|held| held.entry().name == name && !held.is_folder())
+    /// In an unknown layout, a file that grows may be a list of finished work. One with the name of a log counts as that
+    /// only if the program writes nothing else but settings.
+    fn is_progress(&self, part: &Part) -> bool {
+        let has_only_logs = part.files().all(|held| is_settings(held.name()));
+        let logs = part.entries.iter().filter(|held| held.glimpse.is_log && !self.stored.has(held.entry()));
+        let mut names = logs.map(Held::name).filter(|name| !is_event_file(name));
+        let has_grown = part.kind == Kind::Plain && names.any(|name| has_only_logs || !is_log(name));
+        (part.is_save() && self.is_new(part)) || has_grown
     }
 
-    /// Whether a new marker followed the part's other files. Only the times of one pod can be compared.
-    fn ends_with_marker(&self, part: &Part, all: &[Part]) -> bool {
-        let vouching = if part.is_loose() { all } else { std::slice::from_ref(part) };
-        let markers = vouching.iter().filter_map(|part| self.marker_of(part));
-        let mut new =
-            markers.filter(|marker| !self.stored.has(marker.entry()) && !self.is_cut_off(marker, all));
-        new.any(|marker| {
-            let mut of_pod = part.files().filter(|held| held.pod == marker.pod);
-            of_pod.all(|held| held.entry().modified() <= marker.entry().modified())
-        })
+    /// Returns the entries of the last checkpoint that belong to a part.
+    fn stored_version(&self, part: &Part) -> Vec<Entry> {
+        let is_file = |entry: &&Entry| entry.content != Content::Folder;
+        match part.kind {
+            Kind::Save(_) | Kind::Plain => self.stored.within(&part.name).cloned().collect(),
+            Kind::Pointer(_) | Kind::Other => {
+                self.stored.get(&part.name).filter(is_file).into_iter().cloned().collect()
+            }
+            Kind::Files => {
+                let folder = part.name.parent().unwrap_or(Path::new(""));
+                let beside = self.stored.within(folder).filter(|entry| entry.name.parent() == Some(folder));
+                let saves =
+                    beside.filter(|entry| entry.name.extension().is_some_and(|it| it == SAVE_EXTENSION));
+                saves.filter(is_file).cloned().collect()
+            }
+        }
+    }
+}
+
+/// The judgement of the parts of one look.
+struct Verdicts<'a> {
+    judge: &'a Judge,
+    evidence: Evidence,
+    /// The markers of all saves.
+    markers: BTreeMap<&'a Path, &'a Held>,
+    /// The saves that a new pointer names.
+    pointed: BTreeSet<&'a Path>,
+}
+
+impl<'a> Verdicts<'a> {
+    fn new(judge: &'a Judge, parts: &'a [Part], evidence: Evidence) -> Verdicts<'a> {
+        let names: BTreeSet<&Path> = parts.iter().flat_map(Part::markers).map(PathBuf::as_path).collect();
+        let entries = parts.iter().flat_map(|part| &part.entries);
+        let markers =
+            entries.filter(|held| names.contains(held.name())).map(|held| (held.name(), held)).collect();
+        let mut pointed = BTreeSet::new();
+        for pointer in parts.iter().filter(|part| judge.is_new(part)) {
+            let Kind::Pointer(name) = &pointer.kind else { continue };
+            let mut saves = parts.iter().filter(|part| part.name == *name);
+            if saves.any(|save| follows(&pointer.entries[0], save.files())) {
+                pointed.insert(name.as_path());
+            }
+        }
+        Verdicts { judge, evidence, markers, pointed }
+    }
+
+    fn is_whole(&self, part: &Part) -> bool {
+        if part.is_unfinished() {
+            return false;
+        }
+        if part.files().next().is_none() || self.is_as_stored(part) {
+            return true;
+        }
+        let is_intact =
+            !part.files().any(|held| held.glimpse.is_cut_off) || mutant!(cut_off_files_are_stored);
+        match self.evidence {
+            Evidence::Running(now) => {
+                self.has_settled(part, now) || (is_intact && self.is_sealed_early(part))
+            }
+            Evidence::Stopping(now) => {
+                (part.kind != Kind::Plain && self.has_settled(part, now))
+                    || (is_intact && self.is_sealed_early(part))
+            }
+            Evidence::Killed => is_intact && self.is_sealed(part),
+            Evidence::Orderly => is_intact && !self.has_doubtful_save(part) && self.has_usual_size(part),
+            Evidence::CleanExit | Evidence::Finished => true,
+        }
+    }
+
+    fn is_as_stored(&self, part: &Part) -> bool {
+        let stored = self.judge.stored_version(part);
+        let is_there =
+            |entry: &Entry| part.entries.binary_search_by(|held| held.name().cmp(&entry.name)).is_ok();
+        !self.judge.is_new(part) && stored.iter().all(is_there)
+    }
+
+    fn has_settled(&self, part: &Part, now: Instant) -> bool {
+        self.judge.seen.get(&part.name).is_some_and(|(_, since)| *since + self.judge.settle <= now)
+    }
+
+    /// Whether a running program's save need not settle. A user's marker may be any file, so it proves less than that
+    /// of a format. One pod's marker says nothing about the others, unless an earlier save shows what to expect.
+    fn is_sealed_early(&self, part: &Part) -> bool {
+        let is_pointed = self.pointed.contains(&*part.name);
+        let is_comparable = part.writers() == 1 || self.judge.sizes.contains_key(&series(&part.name));
+        part.is_marked()
+            && (is_pointed || (self.judge.marker.is_none() && is_comparable && self.is_sealed(part)))
+    }
+
+    /// Whether the program has shown that it is done with a part.
+    fn is_sealed(&self, part: &Part) -> bool {
+        let is_new =
+            |marker: &&&Held| !self.judge.stored.has(marker.entry()) && !self.is_empty_too_early(marker);
+        let ends_with = |marker: &&Held| follows(marker, part.files());
+        match &part.kind {
+            Kind::Files => {
+                part.files().all(|held| held.glimpse.is_read || self.judge.stored.has(held.entry()))
+            }
+            Kind::Save(Standing::Marked(names)) => {
+                let markers: Vec<&Held> =
+                    names.iter().filter_map(|name| self.markers.get(&**name).copied()).collect();
+                let is_last =
+                    self.pointed.contains(&*part.name) || markers.iter().filter(is_new).any(ends_with);
+                // A format's marker follows the files that matter, and a few small ones may follow it.
+                let is_known =
+                    self.judge.marker.is_none() && self.judge.sizes.contains_key(&series(&part.name));
+                let is_first_version =
+                    !self.judge.stored.has_name(&part.name) && part.name.file_name().is_some();
+                let is_late = is_known && is_first_version && markers.iter().all(|marker| is_new(&marker));
+                (is_last || is_late) && self.has_usual_size(part)
+            }
+            Kind::Other => self.markers.values().filter(is_new).any(ends_with),
+            Kind::Save(_) | Kind::Plain | Kind::Pointer(_) => false,
+        }
     }
 
     /// Whether a marker lacks the content that its name or the other markers promise. A program that is killed while it
     /// writes the file leaves it so.
-    fn is_cut_off(&self, marker: &Held, all: &[Part]) -> bool {
-        let is_json = marker.entry().name.extension().is_some_and(|extension| extension == "json");
-        let mut others = all.iter().filter_map(|part| self.marker_of(part));
+    fn is_empty_too_early(&self, marker: &Held) -> bool {
+        let is_json = marker.name().extension().is_some_and(|extension| extension == "json");
+        let mut others =
+            self.markers.values().filter(|other| other.name().file_name() == marker.name().file_name());
         marker.entry().bytes() == 0 && (is_json || others.any(|other| other.entry().bytes() > 0))
     }
 
-    /// Returns the folders that lead to marked subfolders, such as `run` in `run/step-9`. `None` if the folder is one part.
-    fn containers(&self, merged: &[Held]) -> Option<BTreeSet<PathBuf>> {
-        let marker = self.marker.as_deref()?;
-        let markers = merged.iter().filter(|held| !held.is_folder() && held.entry().name.ends_with(marker));
-        let mut marked: BTreeSet<&Path> = markers.filter_map(|held| held.entry().name.parent()).collect();
-        if marked.remove(Path::new("")) && marked.is_empty() {
-            return None;
+    /// A rank may write its last file after another one has written the marker.
+    fn has_usual_size(&self, part: &Part) -> bool {
+        let usual = self.judge.sizes.get(&series(&part.name)).filter(|_| matches!(part.kind, Kind::Save(_)));
+        self.judge.marker.is_some() || usual.is_none_or(|usual| part.files().count() >= *usual)
+    }
+
+    /// Whether a part has what may be the beginning of a format's first save. A launcher handles the signal, and may
+    /// have ended a trainer that does not.
+    fn has_doubtful_save(&self, part: &Part) -> bool {
+        if part.kind != Kind::Plain {
+            return part.kind == Kind::Save(Standing::Doubtful);
         }
-        let above = marked.iter().flat_map(|folder| folder.ancestors().skip(1));
-        Some(above.filter(|folder| !marked.contains(folder)).map(Path::to_owned).collect())
+        let stored: BTreeSet<PathBuf> =
+            self.judge.stored.entries().map(|entry| series(&entry.name)).collect();
+        let found = saves::find(&part.entries, None, &BTreeSet::new());
+        found.keys().any(|save| !stored.contains(&series(save)))
     }
 }
 
-impl Part {
-    /// Returns the files and links, without logs.
-    pub fn files(&self) -> impl Iterator<Item = &Held> {
-        self.entries.iter().filter(|held| !held.is_folder() && !is_log(&held.entry().name))
+/// Takes a file that is being written out of Lightning's saves, if it replaces no earlier one.
+fn without_begun_files(mut part: Part) -> Part {
+    if part.kind == Kind::Files {
+        part.entries.retain(|held| !held.glimpse.is_cut_off || numbers(held.name()).is_empty());
     }
-
-    pub fn newest(&self) -> Option<&Held> {
-        self.files().max_by_key(|held| held.entry().modified())
-    }
-
-    fn is_loose(&self) -> bool {
-        self.name.as_os_str().is_empty()
-    }
-
-    fn fingerprint(&self) -> u64 {
-        let mut hasher = DefaultHasher::new();
-        for held in self.files().filter(|held| held.pod == 0 || !mutant!(only_the_first_rank_settles)) {
-            (held.entry().name.as_os_str(), held.versions).hash(&mut hasher);
-        }
-        hasher.finish()
-    }
+    part
 }
 
-/// Whether a file is a log, which grows while a program runs. The names of folders prove nothing: Lightning keeps its
-/// checkpoints below `lightning_logs`.
-pub(super) fn is_log(path: &Path) -> bool {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let (stem, extension) = name.rsplit_once('.').unwrap_or((&name, ""));
-    let last_word = stem.rsplit(['_', '-', '.']).next().unwrap_or_default();
-    let is_table = matches!(extension, "" | "txt" | "csv" | "tsv" | "jsonl")
-        && matches!(last_word, "log" | "logs" | "logging" | "metrics" | "history" | "stdout" | "stderr");
-    is_table || matches!(extension, "log" | "out" | "err" | "wandb") || name.contains(".tfevents")
+fn changing(part: &Part) -> Obstacle {
+    Obstacle::Changing(part.newest().map_or(&*part.name, Held::name).to_owned())
 }

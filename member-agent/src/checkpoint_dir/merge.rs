@@ -4,10 +4,14 @@
 //! a restored file is gone once any pod has deleted it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::path::{Path, PathBuf};
 
+use bytes::Bytes;
 use muster_files::live::{Listed, Listing};
 use muster_files::{Content, Entry};
+
+use super::formats::is_log;
 
 /// The entries of a checkpoint, by name.
 #[derive(Clone, Debug, Default)]
@@ -25,6 +29,20 @@ pub(super) struct Held {
     pub is_contested: bool,
     /// Whether the pod wrote it, and did not only restore it.
     pub is_written: bool,
+    pub glimpse: Glimpse,
+}
+
+/// What the name and a little of the content show about a file.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Glimpse {
+    /// Whether it only grows, so that any beginning of it is of use.
+    pub is_log: bool,
+    /// Whether the fields below are known.
+    pub is_read: bool,
+    /// Whether it ends before its format allows.
+    pub is_cut_off: bool,
+    /// The content of a short file.
+    pub text: Option<Bytes>,
 }
 
 impl Contents {
@@ -34,6 +52,27 @@ impl Contents {
 
     pub fn entries(&self) -> impl Iterator<Item = &Entry> {
         self.0.values()
+    }
+
+    pub fn get(&self, name: &Path) -> Option<&Entry> {
+        self.0.get(name)
+    }
+
+    /// Returns a folder's entries, and its own first.
+    pub fn within<'a>(&'a self, folder: &'a Path) -> impl Iterator<Item = &'a Entry> {
+        let from = self.0.range::<Path, _>((Bound::Included(folder), Bound::Unbounded));
+        from.map(|(_, entry)| entry).take_while(move |entry| entry.name.starts_with(folder))
+    }
+
+    pub fn folders(&self) -> impl Iterator<Item = &Path> {
+        self.entries().filter(|entry| entry.content == Content::Folder).map(|entry| &*entry.name)
+    }
+
+    /// Returns the entries as if a pod had just restored them.
+    pub fn held(&self) -> Vec<Held> {
+        self.entries()
+            .map(|entry| Held::new(0, Listed { entry: entry.clone(), version: None }, false))
+            .collect()
     }
 
     pub fn has_name(&self, name: &Path) -> bool {
@@ -52,9 +91,7 @@ pub(super) fn merge(pods: &[(&Listing, &Contents)]) -> Vec<Held> {
     let mut deleted = BTreeSet::new();
     for (pod, (listing, restored)) in pods.iter().enumerate() {
         for listed in &listing.entries {
-            let versions = listed.version.unwrap_or_default();
-            let is_written = !restored.has(&listed.entry);
-            let held = Held { pod, listed: listed.clone(), versions, is_contested: false, is_written };
+            let held = Held::new(pod, listed.clone(), !restored.has(&listed.entry));
             match all.get_mut(listed.entry.name.as_path()) {
                 Some(known) => known.meet(held),
                 None => drop(all.insert(&listed.entry.name, held)),
@@ -83,6 +120,22 @@ pub(super) fn merge(pods: &[(&Listing, &Contents)]) -> Vec<Held> {
 }
 
 impl Held {
+    fn new(pod: usize, listed: Listed, is_written: bool) -> Held {
+        let versions = listed.version.unwrap_or_default();
+        let is_file = matches!(listed.entry.content, Content::File { .. });
+        let glimpse = Glimpse { is_log: is_file && is_log(&listed.entry.name), ..Glimpse::default() };
+        Held { pod, listed, versions, is_contested: false, is_written, glimpse }
+    }
+
+    pub fn name(&self) -> &Path {
+        &self.listed.entry.name
+    }
+
+    /// Whether it is a file or a link that is no log.
+    pub fn is_state(&self) -> bool {
+        !self.is_folder() && !self.glimpse.is_log
+    }
+
     pub fn entry(&self) -> &Entry {
         &self.listed.entry
     }

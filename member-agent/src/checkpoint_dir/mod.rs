@@ -2,20 +2,30 @@
 //!
 //! ```text
 //!  agent --pods start, stop, end--> Checkpoints --Roster--> one Saver per slot
-//!  Saver:  list each pod's folder --> merge --> judge --> upload --> list and judge again --> commit
+//!  Saver:  list the pods' folders --> merge --> probe --> find saves --> judge --> upload --> look again --> commit
 //! ```
 //!
-//! `merge` and `judge` are pure. A restarted agent needs only to know what each pod restored, which is on disk.
+//! `formats` has the table of trainers. It, `echo`, `merge`, `saves`, `parts` and `judge` are pure. A restarted agent
+//! needs only to know what each pod restored, which is on disk.
 
+mod echo;
+#[cfg(test)]
+mod echo_tests;
+mod folders;
+mod formats;
 mod judge;
 #[cfg(test)]
 mod judge_tests;
 mod merge;
+mod parts;
+mod probe;
 mod restore;
 mod roster;
 mod saver;
+mod saves;
 mod slot;
 mod slots;
 mod upload;
 
+pub(crate) use formats::is_log;
 pub(crate) use slots::Checkpoints;

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use muster_member_machine::{EndReason, PodEnd, PodId};
+use muster_model::mutant;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::judge::Evidence;
 use crate::backend;
 
 /// The pods whose ends the machine has not seen yet.
@@ -20,6 +22,8 @@ pub(super) struct Writer {
     pub life: Life,
     /// The end of its grace period, once it was told to stop.
     pub stop_by: Option<Instant>,
+    /// Whether all of its processes have handled that signal, and ended in time.
+    pub is_orderly: bool,
     /// Whether the saver will not read its folder again.
     pub is_released: bool,
 }
@@ -39,10 +43,25 @@ impl Writer {
         matches!(self.life, Life::Exited(_) | Life::Ended(_))
     }
 
-    /// Whether its folder can settle. After a signal, a program may rest without having finished a save, so only a
-    /// marker can tell.
-    pub fn may_settle(&self, has_marker: bool) -> bool {
-        self.life == Life::Running && (has_marker || self.stop_by.is_none())
+    /// Whether its program has ended, and is not known to have been within a save.
+    pub fn may_be_orderly(&self) -> bool {
+        self.has_exited() && (self.is_orderly || self.is_clean() != Some(false))
+    }
+
+    /// Returns what the ends of programs say about their last save, once that is known.
+    pub fn evidence<'a>(pods: impl IntoIterator<Item = &'a Writer>) -> Option<Evidence> {
+        let mut evidence = Some(Evidence::CleanExit);
+        for pod in pods {
+            match pod.is_clean() {
+                Some(false) if !pod.is_orderly || mutant!(only_clean_exits_keep_a_save) => {
+                    return Some(Evidence::Killed);
+                }
+                Some(false) => evidence = evidence.and(Some(Evidence::Orderly)),
+                Some(true) => {}
+                None => evidence = None,
+            }
+        }
+        evidence
     }
 
     /// Returns whether its program exited with 0, once that is known.

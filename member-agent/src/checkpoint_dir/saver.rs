@@ -1,22 +1,24 @@
 //! The task of one slot: stores checkpoints while its pods run, tries a last one after their exit, and reports.
 
+mod last;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use muster_api::checkpoints::CheckpointReport;
-use muster_files::Error;
 use muster_member_machine::{EndReason, PodEnd, PodId};
 use muster_model::DurationMs;
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use super::judge::{Evidence, Obstacle};
 use super::merge::{Contents, Held};
 use super::restore::restored_root;
 use super::roster::{Life, Roster, Writer, grace_is_over};
 use super::slot::Slot;
-use super::upload::{Failure, Prepared, Uploader};
+use super::upload::{Failure, Uploader};
 use crate::backend::Capability;
+use crate::stopping::KILLED;
 
 /// A kubelet reports an exit late. A folder must not settle in that time.
 const STATUS_LAG: Duration = Duration::from_secs(2);
@@ -30,14 +32,8 @@ const QUIET_PAUSE_MAX: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_secs(60);
 /// A slot without a checkpoint for so many intervals is reported.
 const OVERDUE_INTERVALS: u32 = 3;
-/// How long a pod that has finished waits for the other pods of its gang.
-const PEERS_PATIENCE: Duration = Duration::from_secs(10);
-/// How long a last checkpoint waits for exit codes.
-const CODES_PATIENCE: Duration = Duration::from_secs(30);
 /// A program that fails sooner after its start may have failed because of its checkpoint.
 const SUSPECT_WITHIN: DurationMs = DurationMs::from_secs(600);
-/// The exit code after SIGKILL, which says nothing about a checkpoint.
-const KILLED: i32 = 137;
 
 pub(super) struct Saver {
     slot: Slot,
@@ -48,6 +44,8 @@ pub(super) struct Saver {
     since: Option<Instant>,
     next_look: Instant,
     has_stored: bool,
+    /// The earliest time for a checkpoint that has only other files to add to the last one.
+    others_due: Instant,
     /// Why the last look stored nothing, and the next step.
     cause: String,
     /// When the hub was last told that checkpoints are missing.
@@ -73,6 +71,7 @@ impl Saver {
             since: None,
             next_look: Instant::now(),
             has_stored: false,
+            others_due: Instant::now(),
             cause: String::new(),
             reported: None,
             gone: BTreeMap::new(),
@@ -98,7 +97,7 @@ impl Saver {
             } else if let Some((pod, end)) = first_end(&pods) {
                 self.report_end(pod, &pods[&pod], end).await;
                 self.roster.send_modify(|roster| drop(roster.remove(&pod)));
-            } else if !pods.values().any(|pod| self.may_settle(pod)) {
+            } else if !pods.values().any(is_running) {
                 let _never_closed = changes.changed().await;
             } else if self.since.is_none() {
                 self.begin(&pods);
@@ -108,10 +107,6 @@ impl Saver {
                 self.report_if_overdue().await;
             }
         }
-    }
-
-    fn may_settle(&self, pod: &Writer) -> bool {
-        pod.may_settle(self.slot.settings.marker.is_some())
     }
 
     /// A job's first checkpoint is stored at once. After a restore, a file that the program merely rewrites at its
@@ -127,12 +122,14 @@ impl Saver {
     /// Looks at the folders, and stores them if they have settled.
     async fn save(&mut self, pods: &Roster) {
         let began = Instant::now();
-        if let Some(absent) = self.absent(pods, |pod| self.may_settle(pod)) {
+        if let Some(absent) = self.absent(pods, is_running) {
             self.cause = format!("{absent} does not run, and a checkpoint needs the files of all pods");
             return;
         }
         match self.store_settled(pods).await {
-            Ok(()) => {
+            Ok(false) => self.others_due = began + self.slot.interval(),
+            Ok(true) => {
+                self.others_due = began + self.slot.interval();
                 self.has_stored = true;
                 self.reported = None;
                 self.since = Some(Instant::now());
@@ -148,7 +145,8 @@ impl Saver {
         }
     }
 
-    async fn store_settled(&mut self, pods: &Roster) -> Result<(), Failure> {
+    /// Returns whether the new checkpoint has a new save.
+    async fn store_settled(&mut self, pods: &Roster) -> Result<bool, Failure> {
         let look = self.uploader.look(pods).await?;
         let rest = PAUSE_PER_ENTRY.saturating_mul(u32::try_from(look.size()).unwrap_or(u32::MAX));
         self.next_look = self.next_look.max(Instant::now() + rest.min(self.slot.interval()));
@@ -156,15 +154,23 @@ impl Saver {
         if !std::mem::take(&mut self.gone).is_empty() {
             // The others' latest save lacks the files of the pod that was replaced, so only a later one counts.
             let entries = look.parts.iter().flat_map(|part| &part.entries).map(Held::entry);
-            self.uploader.judge.stored = Contents::of(entries.cloned());
+            self.uploader.judge.outdated = Contents::of(entries.cloned());
         }
-        let evidence = Evidence::Settled(look.began);
-        let prepared = self.uploader.prepare(pods, &look, evidence).await;
         let is_stopping = pods.values().any(|pod| pod.stop_by.is_some());
-        if matches!(prepared, Err(Failure::Obstacle(Obstacle::NothingNew))) && !is_stopping {
+        let evidence =
+            if is_stopping { Evidence::Stopping(look.began) } else { Evidence::Running(look.began) };
+        let mut chosen = self.uploader.judge.choose(&look.parts, evidence);
+        let is_due = !is_stopping && self.others_due <= Instant::now();
+        if chosen.as_ref().is_ok_and(|choice| !choice.has_new_save && !is_due) {
+            chosen = Err(Obstacle::NothingNew);
+        }
+        if matches!(chosen, Err(Obstacle::NothingNew)) && !is_stopping {
             self.next_look = self.next_look.max(Instant::now() + QUIET_PAUSE_MAX.min(rest * QUIET_FACTOR));
         }
-        Ok(self.uploader.commit(prepared?).await?)
+        let prepared = self.uploader.prepare(&look, chosen?, evidence, Some(pods)).await?;
+        let has_new_save = prepared.has_new_save;
+        self.uploader.commit(prepared).await?;
+        Ok(has_new_save)
     }
 
     /// Names a pod whose files a checkpoint would lack.
@@ -178,97 +184,6 @@ impl Saver {
         let spec = &self.slot.attempt.spec;
         let needs_all = spec.rules.child_jobs.is_none() && spec.completion.gang().is_some();
         (needs_all && present.union(&self.succeeded).count() < self.slot.size()).then(|| "a rank".to_owned())
-    }
-
-    /// Tries a last checkpoint after programs have exited, and releases their folders.
-    async fn finish(&mut self, first: &Roster) {
-        self.await_peers(first).await;
-        let pods = self.roster.borrow().clone();
-        let last = within_grace(self.roster.subscribe(), Box::pin(self.store_last(&pods))).await;
-        let mut report = CheckpointReport::default();
-        let undecided = match last {
-            Some(Ok(undecided)) => undecided,
-            // The folder of a program that has finished may hold its result.
-            Some(Err(failure @ (Failure::Transfer(_) | Failure::Obstacle(Obstacle::NoMarker))))
-                if pods.values().all(Writer::has_succeeded) =>
-            {
-                let is_lost = !self.has_stored || matches!(failure, Failure::Transfer(_));
-                report.problem = is_lost
-                    .then(|| format!("the final checkpoint was not stored: {}", self.describe(&failure)));
-                None
-            }
-            Some(Err(_)) | None => None,
-        };
-        self.succeeded.extend(pods.values().filter(|pod| pod.has_succeeded()).map(|pod| pod.index));
-        report.has_succeeded = (self.succeeded.len() >= self.slot.size()).then_some(true);
-        if report.has_succeeded.is_some() || report.problem.is_some() {
-            self.slot.report(report).await;
-        }
-        self.roster.send_modify(|roster| {
-            for (id, pod) in roster {
-                pod.is_released |= pods.get(id).is_some_and(Writer::has_exited);
-            }
-        });
-        if let Some(prepared) = undecided {
-            self.commit_if_clean(prepared).await;
-        }
-    }
-
-    /// Waits until all programs have exited. A pod that failed waits for none, because its end is what stops them.
-    async fn await_peers(&self, pods: &Roster) {
-        let is_stop = pods.values().all(|pod| pod.stop_by.is_some());
-        if self.absent(pods, |pod| !pod.is_released).is_some() {
-            return;
-        }
-        let mut changes = self.roster.subscribe();
-        let has_exited = changes.wait_for(|roster| {
-            roster.values().all(Writer::has_exited)
-                || (!is_stop && roster.values().any(|pod| pod.is_clean() == Some(false)))
-        });
-        let limit = if is_stop { Duration::MAX } else { PEERS_PATIENCE };
-        within_grace(self.roster.subscribe(), async { timeout(limit, has_exited).await.is_ok() }).await;
-    }
-
-    /// Stores the folders of programs that have exited. Returns the upload if its commit depends on unknown exit codes.
-    async fn store_last(&mut self, pods: &Roster) -> Result<Option<Prepared>, Failure> {
-        if !self.gone.is_empty() || self.absent(pods, |pod| pod.has_exited() && !pod.is_released).is_some() {
-            // The other pods can go on without one that has finished and wrote nothing.
-            if pods.values().any(Writer::has_succeeded) && self.uploader.look(pods).await.is_err() {
-                self.uploader.writers.extend(pods.keys());
-            }
-            return Err(Error::invalid("the pods did not end together, so the files of some are gone").into());
-        }
-        let look = self.uploader.look(pods).await?;
-        let is_clean = pods.values().all(|pod| pod.is_clean() == Some(true));
-        let evidence = if is_clean { Evidence::CleanExit } else { Evidence::NewMarker };
-        match self.uploader.prepare(pods, &look, evidence).await {
-            Err(Failure::Obstacle(_))
-                if !is_clean && pods.values().all(|pod| pod.is_clean() != Some(false)) =>
-            {
-                return self.uploader.prepare(pods, &look, Evidence::CleanExit).await.map(Some);
-            }
-            prepared => self.uploader.commit(prepared?).await?,
-        }
-        self.has_stored = true;
-        Ok(None)
-    }
-
-    async fn commit_if_clean(&mut self, prepared: Prepared) {
-        let mut changes = self.roster.subscribe();
-        let pods: Vec<PodId> =
-            changes.borrow().iter().filter(|(_, pod)| pod.is_released).map(|(id, _)| *id).collect();
-        let clean = |roster: &Roster| {
-            pods.iter()
-                .map(|id| roster.get(id).map_or(Some(false), Writer::is_clean))
-                .collect::<Option<Vec<bool>>>()
-        };
-        let _may_stay_unknown =
-            timeout(CODES_PATIENCE, changes.wait_for(|roster| clean(roster).is_some())).await.is_ok();
-        let is_clean = clean(&changes.borrow()).is_some_and(|all| !all.contains(&false));
-        if !is_clean {
-            return prepared.upload.abort().await;
-        }
-        self.has_stored |= self.uploader.commit(prepared).await.is_ok();
     }
 
     /// Tells the hub about the first pod that failed. The hub itself sees the stops that it ordered.
@@ -315,6 +230,11 @@ impl Saver {
                 settings.settle.short(),
                 if marker.is_some() { "or keep more saves" } else { "or set --checkpoint-marker" }
             ),
+            (Failure::Obstacle(Obstacle::Unfinished(name)), _) => {
+                format!(
+                    "the save {name:?} is not complete; if it has a layout of its own, set --checkpoint-marker"
+                )
+            }
             (Failure::Obstacle(Obstacle::NoMarker), Some(marker)) => {
                 format!("no new subfolder of {} has {marker}; check --checkpoint-marker", settings.path)
             }
@@ -326,6 +246,10 @@ impl Saver {
             }
         }
     }
+}
+
+fn is_running(pod: &Writer) -> bool {
+    pod.life == Life::Running
 }
 
 /// Returns the pod that ended first.

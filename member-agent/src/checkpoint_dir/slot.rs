@@ -4,15 +4,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use muster_api::checkpoints::{CheckpointReport, CheckpointSlot};
+use muster_api::checkpoints::{CheckpointReport, CheckpointSlot, FinalCheckpoint};
 use muster_api::common::Success;
 use muster_files::Client;
-use muster_member_machine::{Note, PodId};
-use muster_model::{CheckpointDir, DesiredAttempt, EventSeverity};
+use muster_member_machine::PodId;
+use muster_model::{CheckpointDir, DesiredAttempt, EventSeverity, result_path};
 use tokio::sync::Semaphore;
 
 use crate::backend::Backend;
-use crate::events::{Events, News};
+use crate::events::Events;
+use crate::outputs::Keeper;
 use crate::store::Store;
 
 /// The time for which requests may keep failing. It covers an election, and callers try again later.
@@ -24,6 +25,7 @@ const REPORT_LIMIT: Duration = Duration::from_secs(5);
 pub(super) struct Shared {
     pub backend: Arc<dyn Backend>,
     pub store: Store,
+    pub keeper: Keeper,
     pub events: Events,
     /// The folder with each pod's record and download.
     pub folder: PathBuf,
@@ -37,6 +39,8 @@ pub(super) struct Slot {
     pub attempt: Arc<DesiredAttempt>,
     pub settings: CheckpointDir,
     pub number: u32,
+    /// The index of its first pod.
+    pub index: Option<u32>,
     /// Each upload holds it for reading.
     pub sending: Arc<tokio::sync::RwLock<()>>,
 }
@@ -62,6 +66,18 @@ impl Slot {
         }
     }
 
+    /// Returns the place of the folder among the files of its job.
+    pub fn final_place(&self) -> FinalCheckpoint {
+        let spec = &self.attempt.spec;
+        let has_own = self.index.is_some() && !spec.shares_checkpoints() && !spec.has_one_pod();
+        let slot =
+            if has_own { spec.output_slot(&self.attempt.job.name, self.index, "") } else { String::new() };
+        FinalCheckpoint {
+            slot,
+            path: result_path(&self.settings.path).unwrap_or_else(|_| "checkpoint".to_owned()),
+        }
+    }
+
     pub fn interval(&self) -> Duration {
         Duration::from_millis(CheckpointDir::settings(self.attempt.checkpoint.as_deref()).interval.0)
     }
@@ -83,14 +99,6 @@ impl Slot {
 
     /// Records an Event of the job.
     pub fn note(&self, severity: EventSeverity, reason: &'static str, message: String) {
-        let DesiredAttempt { job, uid, epoch, .. } = &*self.attempt;
-        self.shared.events.tell(News::Note(Note {
-            job: job.clone(),
-            uid: *uid,
-            epoch: *epoch,
-            reason,
-            message,
-            severity,
-        }));
+        self.shared.events.of(&self.attempt).note(severity, reason, message);
     }
 }

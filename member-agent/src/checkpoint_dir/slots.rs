@@ -20,6 +20,7 @@ use super::slot::{Shared, Slot};
 use crate::backend::{Backend, Capability};
 use crate::events::Events;
 use crate::file_tree;
+use crate::outputs::Keeper;
 use crate::pods::{Restoring, backend_id};
 use crate::store::Store;
 
@@ -45,10 +46,17 @@ struct Group {
 }
 
 impl Checkpoints {
-    pub fn new(state: &Path, backend: Arc<dyn Backend>, store: Store, events: Events) -> Checkpoints {
+    pub fn new(
+        state: &Path,
+        backend: Arc<dyn Backend>,
+        store: Store,
+        keeper: Keeper,
+        events: Events,
+    ) -> Checkpoints {
         let is_direct = backend.capabilities().has(Capability::DirectFiles);
         let turns = Semaphore::new(if is_direct { POD_TRANSFERS_MAX } else { OWN_TRANSFERS_MAX });
-        let shared = Arc::new(Shared { backend, store, events, folder: state.join("checkpoints"), turns });
+        let shared =
+            Arc::new(Shared { backend, store, keeper, events, folder: state.join("checkpoints"), turns });
         Checkpoints { shared, groups: BTreeMap::new(), pods: BTreeMap::new() }
     }
 
@@ -82,6 +90,11 @@ impl Checkpoints {
                 writer.life = Life::Exited(code);
             }
         });
+    }
+
+    /// Notes that all processes of a stopped pod have handled the signal.
+    pub fn ended_in_order(&self, pod: PodId) {
+        self.change(pod, |writer| writer.is_orderly = true);
     }
 
     pub fn stop(&self, pod: PodId, grace: DurationMs) {
@@ -130,6 +143,7 @@ impl Checkpoints {
                 settings: settings.clone(),
                 sending: Arc::default(),
                 number,
+                index,
             };
             let roster = watch::Sender::default();
             let saver = tokio::spawn(Saver::new(slot.clone(), roster.clone()).run());
@@ -141,6 +155,7 @@ impl Checkpoints {
             index,
             life: Life::Waiting,
             stop_by: None,
+            is_orderly: false,
             is_released: false,
         };
         group.roster.send_modify(|roster| drop(roster.insert(view.id, writer)));

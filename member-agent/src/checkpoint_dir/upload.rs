@@ -1,28 +1,27 @@
-//! Reads the folders of a slot's pods, and turns chosen parts of them into one tree.
+//! Looks at the folders of a slot's pods, and turns chosen parts of them into one tree.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use futures::{StreamExt, TryStreamExt, stream};
-use muster_api::checkpoints::CheckpointOrigin;
-use muster_api::files::UploadRequest;
-use muster_files::live::{Folder, Listed, Listing, Run, runs, upload_bytes};
-use muster_files::{Entry, Error, Pack, Upload};
+use bytes::Bytes;
+use muster_api::checkpoints::{CheckpointOrigin, CheckpointSlot};
+use muster_api::files::{CheckpointList, UploadRequest};
+use muster_files::live::{Earlier, Folder, Listed, Listing, Run, Selection, runs, upload_bytes};
+use muster_files::{Entry, Error, Pack, Upload, WritePacks};
 use muster_member_machine::PodId;
 use muster_model::EventSeverity;
 
-use super::judge::{Evidence, Judge, Obstacle, Part, is_log};
+use super::folders::{Folders, Listings, Source};
+use super::formats::is_log;
+use super::judge::{Choice, Evidence, Judge, Obstacle};
 use super::merge::{Contents, Held, merge};
-use super::restore::restored_contents;
+use super::parts::{Kind, Part};
+use super::probe::Probes;
+use super::restore::restored_root;
 use super::roster::{Roster, Writer};
 use super::slot::Slot;
-use crate::backend::PodFolder;
-use crate::file_tree::blocking;
-
-/// The pods whose folders are listed at a time.
-const LISTS_MAX: usize = 32;
 
 /// The reason why no checkpoint was stored.
 #[derive(Debug)]
@@ -35,45 +34,52 @@ pub(super) enum Failure {
 pub(super) struct Uploader {
     slot: Slot,
     pub judge: Judge,
-    sources: BTreeMap<PodId, Arc<Source>>,
+    folders: Folders,
+    probes: Probes,
+    /// The root of the last checkpoint that was stored or restored.
+    root: Option<String>,
     /// The packs of the last checkpoint's runs, whose files need not be read again.
-    known: HashMap<(PodId, Run), Vec<Pack>>,
+    known: Packs,
     /// The pods that have written a file.
     pub writers: BTreeSet<PodId>,
     has_warned: bool,
-}
-
-/// The open folder of one pod.
-struct Source {
-    folder: Box<dyn Folder>,
-    restored: Contents,
 }
 
 /// The folders of all pods at one moment.
 pub(super) struct Look {
     pub began: Instant,
     pub parts: Vec<Part>,
-    pods: Vec<PodId>,
-    listings: Vec<Listing>,
+    pods: Vec<(Source, Listing)>,
 }
 
 /// A checkpoint whose packs are in the store, but which is not committed.
 pub(super) struct Prepared {
     pub upload: Upload,
-    parts: Vec<Part>,
-    /// The runs of all parts that were chosen at first, in the order of their names.
-    runs: Vec<(PodId, Run)>,
-    packs: HashMap<(PodId, Run), Vec<Pack>>,
+    pub has_new_save: bool,
+    entries: Vec<(Origin, Listed)>,
+    packs: Packs,
 }
+
+/// The place from which a file is sent.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum Origin {
+    Pod(PodId),
+    /// A pointer, as it was read at the look. The program may rewrite it during the upload.
+    Text(PathBuf, Bytes),
+    LastCheckpoint,
+}
+
+type Packs = HashMap<(Origin, Run), Vec<Pack>>;
 
 impl Uploader {
     pub fn new(slot: Slot, settle: Duration) -> Uploader {
-        let judge = Judge::new(slot.settings.marker.clone(), settle);
         Uploader {
+            judge: Judge::new(slot.settings.marker.as_deref(), settle),
+            folders: Folders::new(slot.clone()),
             slot,
-            judge,
-            sources: BTreeMap::new(),
-            known: HashMap::new(),
+            probes: Probes::default(),
+            root: None,
+            known: Packs::new(),
             writers: BTreeSet::new(),
             has_warned: false,
         }
@@ -82,38 +88,37 @@ impl Uploader {
     /// Lists and merges the folders of these pods.
     pub async fn look(&mut self, roster: &Roster) -> Result<Look, Error> {
         let began = Instant::now();
-        let lists: Vec<_> = roster.iter().map(|(pod, writer)| self.list(*pod, writer)).collect();
-        let listed: Vec<_> = stream::iter(lists).buffered(LISTS_MAX).boxed().try_collect().await?;
-        let (sources, listings): (Vec<Arc<Source>>, Vec<Listing>) = listed.into_iter().unzip();
-        if self.judge.stored.entries().next().is_none() {
-            self.judge.stored =
-                Contents::of(sources.iter().flat_map(|source| source.restored.entries()).cloned());
+        let are_done = roster.values().all(Writer::may_be_orderly);
+        let Listings { pods, incomplete } = self.folders.list(roster, are_done).await?;
+        if let Some((first, _)) = pods.first().filter(|_| self.root.is_none()) {
+            self.root = restored_root(&self.slot.shared.folder_of(first.pod));
+            self.judge.remember(Contents::clone(&first.restored));
         }
-        let folders: Vec<_> = listings.iter().zip(sources.iter().map(|source| &source.restored)).collect();
-        let parts = tokio::task::block_in_place(|| self.judge.look(merge(&folders), Instant::now()));
-        let pods: Vec<PodId> = roster.keys().copied().collect();
-        let written = parts.iter().flat_map(Part::files).filter(|held| held.is_written);
-        self.writers.extend(written.map(|held| pods[held.pod]));
-        self.sources = pods.iter().copied().zip(sources).collect();
-        Ok(Look { began, parts, pods, listings })
+        let listings: Vec<_> = pods.iter().map(|(source, listing)| (listing, &*source.restored)).collect();
+        let mut merged = tokio::task::block_in_place(|| merge(&listings));
+        self.probes.fill(&mut merged, &folders_of(&pods), &self.judge.stored).await?;
+        let written = merged.iter().filter(|held| held.is_written && held.is_state());
+        self.writers.extend(written.map(|held| pods[held.pod].0.pod));
+        let parts = tokio::task::block_in_place(|| self.judge.look(merged, &incomplete, Instant::now()));
+        Ok(Look { began, parts, pods })
     }
 
-    /// Sends the parts that are whole by this evidence. While the program runs, a second look must confirm them.
+    /// Sends a choice. With the roster of programs that still run, a second look must confirm it.
     pub async fn prepare(
         &mut self,
-        roster: &Roster,
         look: &Look,
+        choice: Choice,
         evidence: Evidence,
+        running: Option<&Roster>,
     ) -> Result<Prepared, Failure> {
-        let parts = self.judge.choose(&look.parts, evidence)?;
-        self.warn_once(look, &parts);
-        let all = runs_of(&parts, &look.pods);
-        let bytes = upload_bytes(sorted(&parts).into_iter().map(Held::entry), all.len());
-        let request =
-            UploadRequest { bytes, checkpoint: Some(self.origin(look, &parts)), ..UploadRequest::default() };
-        let upload = self.slot.client().open(request).await?;
-        let mut prepared = Prepared { upload, parts, runs: all, packs: HashMap::new() };
-        if let Err(failure) = Box::pin(self.send(roster, &mut prepared, evidence)).await {
+        self.warn_once(look, &choice);
+        let entries = look.entries(&choice);
+        let runs = runs(entries.iter().cloned()).len();
+        let bytes = upload_bytes(entries.iter().map(|(_, listed)| &listed.entry), runs);
+        let upload = self.open(UploadRequest { bytes, ..self.request(look, &choice, evidence) }).await?;
+        let mut prepared =
+            Prepared { upload, has_new_save: choice.has_new_save, entries, packs: Packs::new() };
+        if let Err(failure) = Box::pin(self.send_whole(look, &choice, running, &mut prepared)).await {
             prepared.upload.abort().await;
             return Err(failure);
         }
@@ -121,109 +126,149 @@ impl Uploader {
     }
 
     pub async fn commit(&mut self, prepared: Prepared) -> Result<(), Error> {
-        let Prepared { upload, parts, mut runs, packs: mut sent } = prepared;
+        let Prepared { upload, entries, packs: mut sent, .. } = prepared;
         // If the commit fails for a lost pack, the next one reads all files again.
         self.known.clear();
-        let mut known = HashMap::new();
+        let mut known = Packs::new();
         let mut packs = Vec::new();
-        let mut lost_logs = BTreeSet::new();
-        let mut entries: Vec<Entry> = sorted(&parts).into_iter().map(Held::entry).cloned().collect();
-        runs.retain(|(_, run)| entries.binary_search_by(|entry| entry.name.cmp(&run[0].entry.name)).is_ok());
-        for run in runs {
-            match sent.remove(&run) {
-                Some(own) => {
-                    packs.extend_from_slice(&own);
-                    known.insert(run, own);
-                }
-                None if run.1[0].version.is_none() => {
-                    lost_logs.extend(run.1.into_iter().map(|log| log.entry.name))
-                }
-                None => return Err(Error::FileChanged(run.1[0].entry.name.clone())),
-            }
+        for run in runs(entries.iter().cloned()) {
+            let own = sent.remove(&run).ok_or_else(|| Error::FileChanged(run.1[0].entry.name.clone()))?;
+            packs.extend_from_slice(&own);
+            known.insert(run, own);
         }
-        entries.retain(|entry| !lost_logs.contains(&entry.name));
-        Box::pin(upload.finish(entries.clone(), packs)).await?;
-        self.judge.stored = Contents::of(entries);
+        let entries: Vec<Entry> = entries.into_iter().map(|(_, listed)| listed.entry).collect();
+        self.root = Some(Box::pin(upload.finish(entries.clone(), packs)).await?.root);
+        self.judge.remember(Contents::of(entries));
         self.known = known;
         Ok(())
     }
 
-    async fn list(&self, pod: PodId, writer: &Writer) -> Result<(Arc<Source>, Listing), Error> {
-        if let Some(source) = self.sources.get(&pod) {
-            // A cancelled transfer breaks a Pod's connection, and API servers close idle ones.
-            if let Ok(listing) = source.folder.list().await {
-                return Ok((Arc::clone(source), listing));
-            }
-        }
-        let opened = self.slot.shared.backend.open_folder(writer.id.clone(), PodFolder::Checkpoint).await;
-        let folder = opened.map_err(|error| Error::Unavailable(format!("pod {}: {error}", writer.name)))?;
-        let record = self.slot.shared.folder_of(pod);
-        let restored = blocking(move || restored_contents(&record)).await?;
-        let listing = folder.list().await?;
-        Ok((Arc::new(Source { folder, restored }), listing))
+    /// Describes a checkpoint to the hub.
+    pub fn request(&self, look: &Look, choice: &Choice, evidence: Evidence) -> UploadRequest {
+        let all = || choice.parts.iter().flat_map(|part| &part.entries).filter(|held| !held.is_folder());
+        let saved = choice.parts.iter().filter(|part| part.is_save()).filter_map(Part::newest);
+        let age_ms =
+            saved.map(|held| look.age_ms(held)).min().or_else(|| all().map(|held| look.age_ms(held)).min());
+        let changed = all().map(Held::entry).filter(|entry| !self.judge.stored.has(entry));
+        let is_final = evidence == Evidence::Finished;
+        let origin = CheckpointOrigin {
+            slot: self.slot.name(),
+            age_ms: age_ms.unwrap_or(0),
+            changed_bytes: changed.map(Entry::bytes).fold(0, u64::saturating_add),
+            final_place: is_final.then(|| self.slot.final_place()),
+            job_uid: is_final.then(|| self.slot.attempt.job_uid().to_string()),
+        };
+        UploadRequest { checkpoint: Some(origin), ..UploadRequest::default() }
     }
 
-    async fn send(
+    /// An older hub refuses the fields of a final checkpoint.
+    async fn open(&self, request: UploadRequest) -> Result<Upload, Error> {
+        let opened = self.slot.client().open(request.clone()).await;
+        match (opened, request.checkpoint.clone()) {
+            (Err(Error::Refused { status: 400, .. }), Some(origin)) if origin.final_place.is_some() => {
+                let checkpoint = Some(CheckpointOrigin { final_place: None, job_uid: None, ..origin });
+                self.slot.client().open(UploadRequest { checkpoint, ..request }).await
+            }
+            (opened, _) => opened,
+        }
+    }
+
+    async fn send_whole(
         &mut self,
-        roster: &Roster,
+        look: &Look,
+        choice: &Choice,
+        running: Option<&Roster>,
         prepared: &mut Prepared,
-        evidence: Evidence,
     ) -> Result<(), Failure> {
-        let mut new: BTreeMap<PodId, Vec<Run>> = BTreeMap::new();
-        for run in prepared.runs.iter().cloned() {
-            match self.known.get(&run) {
-                Some(packs) => drop(prepared.packs.insert(run, packs.clone())),
-                None => new.entry(run.0).or_default().push(run.1),
+        let unsent = self.send_missing(look, prepared).await?;
+        if let Some(roster) = running {
+            let later = self.look(roster).await?;
+            let confirmed = self.judge.confirm(&look.parts, choice, &unsent, &later.parts)?;
+            prepared.has_new_save = confirmed.has_new_save;
+            prepared.entries = look.entries(&confirmed);
+        }
+        // A log that was removed or begun anew is not worth the checkpoint.
+        prepared.entries.retain(|(origin, listed)| {
+            !matches!(origin, Origin::Pod(_))
+                || listed.version.is_some()
+                || !unsent.contains(&listed.entry.name)
+        });
+        self.send_missing(look, prepared).await?;
+        Ok(())
+    }
+
+    /// Sends the runs that have no packs yet. Returns the files that have changed since the look.
+    async fn send_missing(
+        &mut self,
+        look: &Look,
+        prepared: &mut Prepared,
+    ) -> Result<BTreeSet<PathBuf>, Error> {
+        let mut of_pods: BTreeMap<PodId, Vec<Run>> = BTreeMap::new();
+        let mut carried = Vec::new();
+        for key in runs(prepared.entries.iter().cloned()) {
+            match (prepared.packs.get(&key).or(self.known.get(&key)).cloned(), &key.0) {
+                (Some(packs), _) => drop(prepared.packs.insert(key, packs)),
+                (None, Origin::Pod(pod)) => of_pods.entry(*pod).or_default().push(key.1),
+                (None, Origin::LastCheckpoint) => carried.push(key.1),
+                (None, Origin::Text(_, text)) => {
+                    let pack = Pack::of(text);
+                    prepared.upload.write(&[(pack, text.clone())]).await?;
+                    prepared.packs.insert(key, vec![pack]);
+                }
             }
         }
-        let sends = new.into_iter().map(|(pod, runs)| self.send_runs(pod, runs, &prepared.upload));
-        let sent = futures::future::try_join_all(sends).await?;
-        prepared.packs.extend(sent.into_iter().flatten());
-        if matches!(evidence, Evidence::Settled(_)) {
-            let later = self.look(roster).await?;
-            prepared.parts = self.judge.confirm(std::mem::take(&mut prepared.parts), &later.parts)?;
+        if !carried.is_empty() {
+            let earlier = Box::pin(self.last_checkpoint()).await?;
+            for run in carried {
+                let packs = Box::pin(earlier.send(&run, &prepared.upload)).await?;
+                prepared.packs.insert((Origin::LastCheckpoint, run), packs);
+            }
         }
-        Ok(())
+        let sources = look.pods.iter().filter_map(|(source, _)| Some((source, of_pods.remove(&source.pod)?)));
+        let sends: Vec<_> =
+            sources.map(|(source, runs)| self.send_runs(source, runs, &prepared.upload)).collect();
+        let mut unsent = BTreeSet::new();
+        for (key, packs) in futures::future::try_join_all(sends).await?.into_iter().flatten() {
+            match packs {
+                Some(packs) => drop(prepared.packs.insert(key, packs)),
+                None => unsent.extend(key.1.into_iter().map(|file| file.entry.name)),
+            }
+        }
+        Ok(unsent)
     }
 
     async fn send_runs(
         &self,
-        pod: PodId,
+        source: &Source,
         runs: Vec<Run>,
         upload: &Upload,
-    ) -> Result<HashMap<(PodId, Run), Vec<Pack>>, Error> {
+    ) -> Result<HashMap<(Origin, Run), Option<Vec<Pack>>>, Error> {
         let _sending = self.slot.sending.read().await;
         let _turn = self.slot.shared.turns.acquire().await;
-        let sent = self.sources[&pod].folder.send(runs.clone(), upload).await?;
-        Ok(runs.into_iter().zip(sent).filter_map(|(run, packs)| Some(((pod, run), packs?))).collect())
+        let sent = source.folder.send(runs.clone(), upload).await?;
+        Ok(runs.into_iter().map(|run| (Origin::Pod(source.pod), run)).zip(sent).collect())
     }
 
-    fn origin(&self, look: &Look, parts: &[Part]) -> CheckpointOrigin {
-        let marked = parts.iter().filter(|part| self.judge.is_marked(part));
-        let ages = marked.filter_map(Part::newest).map(|held| {
-            let written_ms = held
-                .entry()
-                .seconds
-                .saturating_mul(1000)
-                .saturating_add((held.entry().nanoseconds / 1_000_000).into());
-            u64::try_from(look.listings[held.pod].now_ms.saturating_sub(written_ms)).unwrap_or(0)
-        });
-        let entries = parts.iter().flat_map(|part| &part.entries).map(Held::entry);
-        let changed_bytes = entries
-            .filter(|entry| !self.judge.stored.has(entry))
-            .map(Entry::bytes)
-            .fold(0, u64::saturating_add);
-        CheckpointOrigin { slot: self.slot.name(), age_ms: ages.min().unwrap_or(0), changed_bytes }
+    /// Opens the last checkpoint. If the hub has lost it, as after a restore from a backup, the next one needs nothing of it.
+    async fn last_checkpoint(&mut self) -> Result<Earlier, Error> {
+        let client = self.slot.client();
+        let list: CheckpointList = client.put(CheckpointSlot::PATH, &self.slot.name()).await?;
+        let Some(item) = list.items.iter().find(|item| Some(&item.tree.root) == self.root.as_ref()) else {
+            self.judge.remember(Contents::default());
+            self.known.clear();
+            return Err(Error::NotFound("the store no longer has the last checkpoint".to_owned()));
+        };
+        Earlier::open(client.tree(&item.tree.name).await?).await
     }
 
     /// Tells the user about files that a restore will not bring back.
-    fn warn_once(&mut self, look: &Look, parts: &[Part]) {
-        let mut left_out = look.listings.iter().flat_map(|listing| &listing.left_out);
-        let contested = parts.iter().flat_map(Part::files).find(|held| held.is_contested);
+    fn warn_once(&mut self, look: &Look, choice: &Choice) {
+        let mut left_out = look.pods.iter().flat_map(|(_, listing)| &listing.left_out);
+        let contested = choice.parts.iter().flat_map(Part::files).find(|held| held.is_contested);
         let message = match (contested, left_out.find(|name| !is_log(Path::new(name)))) {
             (Some(held), _) => format!(
                 "Several pods wrote {:?}, and only the last copy is kept; if they differ, put the rank into the name",
-                held.entry().name
+                held.name()
             ),
             (None, Some(name)) => {
                 format!("Checkpoints lack special files and links that leave the folder, such as {name}")
@@ -239,7 +284,44 @@ impl Uploader {
 impl Look {
     /// Returns the number of entries in all folders.
     pub fn size(&self) -> usize {
-        self.listings.iter().map(|listing| listing.entries.len()).sum()
+        self.pods.iter().map(|(_, listing)| listing.entries.len()).sum()
+    }
+
+    /// Returns all that the folders have.
+    pub fn everything(&self) -> Selection {
+        let all = self.parts.iter().flat_map(|part| &part.entries);
+        let mut entries: Vec<(usize, Listed)> = all.map(|held| (held.pod, held.listed.clone())).collect();
+        entries.sort_by(|(_, one), (_, other)| one.entry.name.cmp(&other.entry.name));
+        Selection { folders: folders_of(&self.pods), entries }
+    }
+
+    /// Returns the entries of a checkpoint, sorted by name.
+    fn entries(&self, choice: &Choice) -> Vec<(Origin, Listed)> {
+        let mut all = BTreeMap::new();
+        for entry in &choice.carried {
+            all.insert(
+                &entry.name,
+                (Origin::LastCheckpoint, Listed { entry: entry.clone(), version: Some(0) }),
+            );
+        }
+        for part in &choice.parts {
+            for held in &part.entries {
+                let origin = match (&part.kind, &held.glimpse.text) {
+                    (Kind::Pointer(_), Some(text)) => Origin::Text(held.name().to_owned(), text.clone()),
+                    _ => Origin::Pod(self.pods[held.pod].0.pod),
+                };
+                let version = if held.glimpse.is_log { None } else { held.listed.version };
+                all.insert(&held.entry().name, (origin, Listed { entry: held.entry().clone(), version }));
+            }
+        }
+        all.into_values().collect()
+    }
+
+    fn age_ms(&self, held: &Held) -> u64 {
+        let entry = held.entry();
+        let written_ms =
+            entry.seconds.saturating_mul(1000).saturating_add((entry.nanoseconds / 1_000_000).into());
+        u64::try_from(self.pods[held.pod].1.now_ms.saturating_sub(written_ms)).unwrap_or(0)
     }
 }
 
@@ -255,15 +337,6 @@ impl From<Obstacle> for Failure {
     }
 }
 
-fn sorted(parts: &[Part]) -> Vec<&Held> {
-    let mut all: Vec<&Held> = parts.iter().flat_map(|part| &part.entries).collect();
-    all.sort_by_key(|held| &held.entry().name);
-    all
-}
-
-fn runs_of(parts: &[Part], pods: &[PodId]) -> Vec<(PodId, Run)> {
-    runs(sorted(parts).into_iter().map(|held| {
-        let version = if is_log(&held.entry().name) { None } else { held.listed.version };
-        (pods[held.pod], Listed { entry: held.entry().clone(), version })
-    }))
+fn folders_of(pods: &[(Source, Listing)]) -> Vec<Arc<dyn Folder>> {
+    pods.iter().map(|(source, _)| Arc::clone(&source.folder)).collect()
 }

@@ -45,7 +45,7 @@ pub(super) async fn complete(
     let read = blocking(move || io::Result::Ok((fs::read(note)?, fs::read_to_string(phrase)?))).await;
     let (bytes, left_out) = read.map_err(|cause| Error::File { path: folder.to_owned(), cause })?;
     let mut draft = Draft::decode(&bytes)?;
-    let own = LocalFolder { base: folder.to_owned(), path: PathBuf::new(), seen_as: folder.to_owned() };
+    let own = LocalFolder::new(folder.to_owned(), PathBuf::new(), folder.to_owned());
     let log = own.list().await?.entries.pop();
     let mut origin = origin.clone();
     origin.details.get_or_insert_default().left_out.clone_from(&left_out);

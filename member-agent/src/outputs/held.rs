@@ -8,10 +8,13 @@ use std::sync::atomic::Ordering;
 use futures::FutureExt;
 use futures::future::{BoxFuture, OptionFuture};
 use muster_api::files::{OriginDetails, OutputOrigin};
-use muster_member_machine::{EndReason, Note, PodEnd, PodId, PodView};
+use muster_member_machine::{EndReason, PodEnd, PodId, PodView};
 use muster_model::{DesiredAttempt, EventSeverity};
+use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::changes::Wish;
+use super::keeper::Keeper;
 use super::kept::{self, Kept, Record};
 use super::upload::{Keeping, Missing, Outcome, Upload, Uploads};
 use crate::backend::Capability;
@@ -72,16 +75,24 @@ impl Outputs {
         }
         let events = self.events.clone();
         let pod = view.id;
-        let kept = self.kept.clone();
+        let keeper = self.keeper();
         // An earlier agent gave up the upload, and stopped before it recorded the pod's end.
-        let has_record = kept.hold(pod);
+        let has_record = keeper.kept.hold(pod);
+        // The working folder of a Pod is gone with its helper.
+        let has_folder = !self.uploads.backend.capabilities().has(Capability::DirectFiles);
         let task = tokio::spawn(async move {
             OptionFuture::from(checkpoint).await;
-            let outcome = match upload {
-                Some(upload) if !has_record => Box::pin(store_or_keep(&upload, &kept)).await,
-                _ => Outcome { is_stored: false, warning: None, missing: None },
-            };
-            kept.announce(pod).await;
+            let mut outcome = Outcome { is_stored: false, warning: None, missing: None };
+            if let Some(upload) = upload {
+                let changes = if has_folder { upload.find_changes().boxed().await } else { None };
+                if !has_record {
+                    outcome = Box::pin(store_or_keep(&upload, &keeper.kept)).await;
+                }
+                if has_folder {
+                    upload.store_changes(changes, &keeper).boxed().await;
+                }
+            }
+            keeper.kept.announce(pod).boxed().await;
             events.tell(News::OutputsDone { pod, is_stored: outcome.is_stored, warning: outcome.warning });
         });
         self.held.insert(pod, Held { end: end.clone(), _task: AbortOnDropHandle::new(task) });
@@ -91,39 +102,37 @@ impl Outputs {
     /// Returns the upload of large outputs from a Pod whose program has exited. It yields whether they are stored.
     pub(crate) fn store_in_place(&self, view: &PodView<'_>) -> Option<BoxFuture<'static, bool>> {
         let upload = self.upload(view)?;
-        let events = self.events.clone();
-        let attempt = view.attempt.clone();
-        let warn = move |message| {
-            events.tell(News::Note(Note {
-                job: attempt.job.clone(),
-                uid: attempt.uid,
-                epoch: attempt.epoch,
-                reason: "OutputsWaiting",
-                message,
-                severity: EventSeverity::Warning,
-            }));
-        };
+        let events = upload.events.clone();
+        let warn = move |message| events.note(EventSeverity::Warning, "OutputsWaiting", message);
         Some(async move { upload.store_in_place(warn).await }.boxed())
+    }
+
+    /// Returns the upload of the changed files from a Pod whose program has exited, with this code unless it was stopped.
+    pub(crate) fn store_changes_in_place(
+        &self,
+        view: &PodView<'_>,
+        code: Option<i32>,
+    ) -> Option<BoxFuture<'static, ()>> {
+        let mut upload = self.upload(view).filter(|upload| upload.wish.is_some())?;
+        upload.origin.exit_code = code;
+        upload.reason = match code {
+            Some(0) => EndReason::Completed,
+            Some(_) => EndReason::Error,
+            None => EndReason::Stopped,
+        };
+        let keeper = self.keeper();
+        Some(async move { upload.store_changes(upload.find_changes().await, &keeper).await }.boxed())
+    }
+
+    /// Returns the place for files that wait for the store.
+    pub(crate) fn keeper(&self) -> Keeper {
+        Keeper { kept: self.kept.clone() }
     }
 
     /// Describes a pod's outputs as far as they are known before its end. `None` if none are stored.
     fn upload(&self, view: &PodView<'_>) -> Option<Upload> {
         let attempt = view.attempt;
         attempt.spec.rules.files.as_ref()?.outputs?;
-        let name = view.name();
-        let origin = OutputOrigin {
-            kind: attempt.job.kind.as_str().to_owned(),
-            job: attempt.job.name.to_string(),
-            epoch: view.id.epoch.0,
-            slot: slot(attempt, view.pod.index, &name),
-            pod: name,
-            exit_code: None,
-            details: Some(OriginDetails {
-                job_uid: attempt.job_uid().to_string(),
-                serial: view.id.serial,
-                ..OriginDetails::default()
-            }),
-        };
         // The outputs of an array reach a reader as one joined tree, which no member has.
         let keeping = (!attempt.spec.constraints.independent).then(|| Keeping {
             trees: self.trees.clone(),
@@ -132,13 +141,16 @@ impl Outputs {
         });
         self.uploads.backend.capabilities().has(Capability::Programs).then(|| Upload {
             uploads: self.uploads.clone(),
+            events: self.events.of(attempt),
             pod: backend_id(attempt.uid, view.id, view.pod.index),
             namespace: attempt.job.namespace.to_string(),
-            origin,
+            origin: origin(attempt, view.id, view.pod.index, &view.name()),
             reason: EndReason::Stopped,
             container: None,
             folder: self.kept.folder(view.id),
             keeping,
+            wish: Wish::of(attempt, self.trees.cache.root()),
+            began: Instant::now(),
         })
     }
 
@@ -186,6 +198,7 @@ async fn store_or_keep(upload: &Upload, kept: &Kept) -> Outcome {
     let mut record = Record {
         namespace: upload.namespace.clone(),
         origin: upload.origin.clone(),
+        checkpoint: None,
         message: outcome.warning.clone().unwrap_or_default(),
         bytes: None,
     };
@@ -211,9 +224,22 @@ fn stored_exit_code(end: &PodEnd) -> Option<i32> {
     end.exit_code.filter(|code| *code != 0 || end.reason == EndReason::Completed)
 }
 
-/// Returns the pod's place in its job.
-fn slot(attempt: &DesiredAttempt, index: Option<u32>, name: &str) -> String {
-    attempt.spec.output_slot(&attempt.job.name, index, name)
+/// Identifies a pod to the hub.
+pub(super) fn origin(attempt: &DesiredAttempt, pod: PodId, index: Option<u32>, name: &str) -> OutputOrigin {
+    let details = OriginDetails {
+        job_uid: attempt.job_uid().to_string(),
+        serial: pod.serial,
+        ..OriginDetails::default()
+    };
+    OutputOrigin {
+        kind: attempt.job.kind.as_str().to_owned(),
+        job: attempt.job.name.to_string(),
+        epoch: pod.epoch.0,
+        slot: attempt.spec.output_slot(&attempt.job.name, index, name),
+        pod: name.to_owned(),
+        exit_code: None,
+        details: Some(details),
+    }
 }
 
 impl Outputs {

@@ -21,9 +21,9 @@ use crate::file_tree::blocking;
 const LARGE_BYTES: u64 = 16 << 20;
 /// The time for which requests may keep failing within one try.
 const PATIENCE: Duration = Duration::from_secs(30);
-const RETRY_PAUSE: Duration = Duration::from_secs(5);
+pub(super) const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// How long a Pod keeps outputs that neither the store nor the agent has room for.
-const KEEP: Duration = Duration::from_secs(3600);
+pub(super) const KEEP: Duration = Duration::from_secs(3600);
 
 impl Upload {
     /// Returns whether the outputs are stored. If not, the backend brings them to the agent.
@@ -94,22 +94,26 @@ impl Upload {
             }
         };
         upload.finish(draft.entries.clone(), draft.packs.clone()).await?;
-        self.note(draft, &log, left_out)
+        self.note_draft(draft, &log, left_out)
             .await
             .map_err(|cause| Error::File { path: self.folder.clone(), cause })
     }
 
-    async fn note(&self, draft: Draft, log: &str, left_out: String) -> io::Result<()> {
+    async fn note_draft(&self, draft: Draft, log: &str, left_out: String) -> io::Result<()> {
         DirBuilder::new().recursive(true).mode(0o700).create(&self.folder)?;
         self.note_log_name(log)?;
         let folder = self.folder.clone();
         blocking(move || draft::write(&folder, &draft, &left_out)).await
     }
 
-    /// Other pods may end at the same time, so the outputs may take half of the free space.
     fn has_room_for(&self, bytes: u64) -> bool {
-        let disk = self.folder.ancestors().find_map(|folder| nix::sys::statvfs::statvfs(folder).ok());
-        let free = disk.map_or(0, |disk| disk.blocks_available().saturating_mul(disk.fragment_size()));
-        bytes <= free.min(COLLECTED_BYTES_MAX) / 2
+        bytes <= room_in(&self.folder)
     }
+}
+
+/// Returns the bytes that the agent may copy to a folder. Other pods may end at the same time, so that is half of the free space.
+pub(super) fn room_in(folder: &Path) -> u64 {
+    let disk = folder.ancestors().find_map(|folder| nix::sys::statvfs::statvfs(folder).ok());
+    let free = disk.map_or(0, |disk| disk.blocks_available().saturating_mul(disk.fragment_size()));
+    free.min(COLLECTED_BYTES_MAX) / 2
 }

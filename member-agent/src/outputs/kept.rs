@@ -4,7 +4,7 @@
 //!  add --> Held --the hub has the count, the pod's end is recorded--> Waiting --upload--> Stored --count--> deleted
 //! ```
 //!
-//! Each pod has a record beside its folder, so a restarted agent carries on. Nothing here holds a pod or its GPUs.
+//! A pod has a folder for its outputs, and one for each kind of protected files. Each has a record beside it, so a restarted agent carries on. Nothing here holds a pod or its GPUs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -13,15 +13,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use muster_api::files::{OutputOrigin, UnstoredReport};
+use muster_api::checkpoints::CheckpointOrigin;
+use muster_api::files::{OutputOrigin, UnstoredReport, UploadRequest};
 use muster_files::Error;
+use muster_files::live::{LocalFolder, Selection};
 use muster_member_machine::PodId;
 use muster_model::{Epoch, mutant};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::upload::{NO_ROOM, Uploads, log_note};
+use super::keeper::Protected;
+use super::upload::{NO_ROOM, Uploads, changes_note, log_note};
 use crate::file_tree::{self, blocking};
 use crate::shim::durable::{self, Durability};
 
@@ -33,23 +36,31 @@ const PAUSE_USUAL: Duration = Duration::from_secs(30);
 const PAUSE_MAX: Duration = Duration::from_secs(300);
 /// The pause before the count of a pod that still holds its GPUs is repeated.
 const ANNOUNCE_PAUSE: Duration = Duration::from_secs(1);
+/// The time for which the requests for protected files may keep failing within one try.
+const PATIENCE: Duration = Duration::from_secs(10);
 const JOB_DELETED: u16 = 410;
 
 /// The outputs on this member that the store lacks.
 pub(super) struct Kept {
     root: PathBuf,
-    uploads: Arc<Uploads>,
+    pub(super) uploads: Arc<Uploads>,
     /// The pods of each job. A job without pods stays until the hub has its count.
-    jobs: Mutex<BTreeMap<JobId, BTreeMap<PodId, Pod>>>,
+    jobs: Mutex<BTreeMap<JobId, BTreeMap<FolderId, Pod>>>,
     /// Counts replace each other, so they must arrive in order.
     counting: tokio::sync::Mutex<()>,
 }
 
-/// The record of one pod.
+/// A pod, and which of its files. `None` stands for its outputs.
+type FolderId = (PodId, Option<Protected>);
+
+/// The record of one folder.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Record {
     pub(super) namespace: String,
     pub(super) origin: OutputOrigin,
+    /// Set if the files are a final checkpoint.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) checkpoint: Option<CheckpointOrigin>,
     /// The sentence for the job's condition.
     pub(super) message: String,
     /// The size of the folder; `None` if its files are lost.
@@ -85,9 +96,11 @@ impl Record {
         JobId { namespace: self.namespace.clone(), kind: kind.clone(), name: job.clone(), uid }
     }
 
-    fn pod(&self) -> PodId {
-        let serial = self.origin.details.as_ref().map_or(0, |details| details.serial);
-        PodId { epoch: Epoch(self.origin.epoch), serial }
+    fn id(&self) -> FolderId {
+        let details = self.origin.details.clone().unwrap_or_default();
+        let checkpoint = self.checkpoint.as_ref().map(|_| Protected::FinalCheckpoint);
+        let named = details.part.map(|_| Protected::NamedFiles);
+        (PodId { epoch: Epoch(self.origin.epoch), serial: details.serial }, checkpoint.or(named))
     }
 }
 
@@ -111,7 +124,11 @@ impl Kept {
 
     /// Returns the folder for a pod's outputs.
     pub(super) fn folder(&self, pod: PodId) -> PathBuf {
-        self.root.join(folder_name(pod))
+        self.root.join(folder_name((pod, None)))
+    }
+
+    pub(super) fn folder_of(&self, record: &Record) -> PathBuf {
+        self.root.join(folder_name(record.id()))
     }
 
     /// Whether any record has files. Those of lost outputs have none.
@@ -119,8 +136,9 @@ impl Kept {
         self.jobs.lock().values().flat_map(BTreeMap::values).any(|pod| pod.record.bytes.is_some())
     }
 
+    /// Whether a pod's outputs have a record.
     pub(super) fn contains(&self, pod: PodId) -> bool {
-        self.jobs.lock().values().any(|pods| pods.contains_key(&pod))
+        self.jobs.lock().values().any(|pods| pods.contains_key(&(pod, None)))
     }
 
     /// Records a pod whose end still waits.
@@ -129,30 +147,36 @@ impl Kept {
         self.write(record).await;
     }
 
-    /// Pauses the tries for a pod whose end waits again after a restart. Returns whether it has a record.
+    /// Pauses the tries for a pod whose end waits again after a restart. Returns whether its outputs have a record.
     pub(super) fn hold(&self, pod: PodId) -> bool {
-        self.change(pod, |pod| pod.stage = Stage::Held)
+        self.records(pod).iter().for_each(|record| self.set_stage(record.id(), Stage::Held));
+        self.contains(pod)
     }
 
     /// Starts the tries for a pod whose end is in the journal.
     pub(super) fn release(&self, pod: PodId) {
-        self.change(pod, |pod| pod.stage = Stage::Waiting);
+        self.records(pod).iter().for_each(|record| self.set_stage(record.id(), Stage::Waiting));
     }
 
-    /// Forgets a pod, and leaves its folder.
+    /// Forgets a pod, and leaves its folders.
     pub(super) fn discard(&self, pod: PodId) {
-        if self.jobs.lock().values_mut().any(|pods| pods.remove(&pod).is_some()) {
-            remove(&self.root.join(record_name(pod)));
-        }
+        self.records(pod).iter().for_each(|record| self.forget(record.id()));
     }
 
     /// Waits until the hub has counted a pod, if it has a record, so that its job cannot end without the condition.
     /// Forgets the pod if the hub is too old for that, or if the attempt is over.
     pub(super) async fn announce(&self, pod: PodId) {
-        let job =
-            self.jobs.lock().iter().find(|(_, pods)| pods.contains_key(&pod)).map(|(job, _)| job.clone());
-        let Some(job) = job else { return };
         loop {
+            // Protected files have had only a short try, and an outage must not give their job the condition.
+            for record in
+                self.records(pod).iter().filter(|record| record.id().1.is_some() && record.bytes.is_some())
+            {
+                self.uploads.wait_for_contact().await;
+                if self.send(record).boxed().await.is_ok() {
+                    self.delete(record.id()).await;
+                }
+            }
+            let Some(job) = self.records(pod).first().map(Record::job) else { return };
             match self.count(&job, Some(pod.epoch)).await {
                 Ok(()) => return,
                 Err(Error::Unavailable(_)) => tokio::time::sleep(ANNOUNCE_PAUSE).await,
@@ -203,7 +227,7 @@ impl Kept {
     }
 
     async fn try_one(&self, record: &Record) -> Result<(), Error> {
-        let folder = self.folder(record.pod());
+        let folder = self.folder_of(record);
         let is_gone = match fs::read_dir(&folder) {
             Ok(mut entries) => entries.next().is_none(),
             Err(error) => error.kind() == std::io::ErrorKind::NotFound,
@@ -215,10 +239,39 @@ impl Kept {
             self.insert(lost.clone(), Stage::Waiting);
             self.write(lost).await;
         } else {
-            self.uploads.send(&record.namespace, &record.origin, &folder).await?;
-            self.change(record.pod(), |pod| pod.stage = Stage::Stored);
+            self.send(record).await?;
+            self.set_stage(record.id(), Stage::Stored);
         }
         self.count(&record.job(), None).await
+    }
+
+    async fn send(&self, record: &Record) -> Result<(), Error> {
+        let folder = self.folder_of(record);
+        let request = match record.id().1 {
+            None => return self.uploads.send(&record.namespace, &record.origin, &folder).await.map(drop),
+            Some(Protected::NamedFiles) => {
+                UploadRequest { output: Some(record.origin.clone()), ..UploadRequest::default() }
+            }
+            Some(Protected::FinalCheckpoint) => {
+                UploadRequest { checkpoint: record.checkpoint.clone(), ..UploadRequest::default() }
+            }
+        };
+        let files =
+            Selection::all(Arc::new(LocalFolder::new(folder.clone(), PathBuf::new(), folder))).await?;
+        files.upload(&self.uploads.store.client_within(&record.namespace, PATIENCE), request).boxed().await
+    }
+
+    /// The record goes first, or a restart would take the half-deleted folder for the files.
+    async fn delete(&self, id: FolderId) {
+        self.forget(id);
+        let folder = self.root.join(folder_name(id));
+        blocking(move || delete(&folder)).await;
+    }
+
+    fn forget(&self, id: FolderId) {
+        if self.jobs.lock().values_mut().any(|pods| pods.remove(&id).is_some()) {
+            remove(&self.root.join(record_name(id)));
+        }
     }
 
     /// Sends a job's count, and deletes the folders that are no longer needed.
@@ -234,11 +287,8 @@ impl Kept {
             Err(Error::Unavailable(_)) => return sent,
             Err(_) => Vec::new(),
         };
-        for pod in unneeded {
-            // The record goes first, or a restart would take the half-deleted folder for the outputs.
-            self.discard(pod);
-            let folder = self.folder(pod);
-            blocking(move || delete(&folder)).await;
+        for id in unneeded {
+            self.delete(id).await;
         }
         let mut jobs = self.jobs.lock();
         if jobs.get(job).is_some_and(BTreeMap::is_empty) && (report.kept + report.lost == 0 || sent.is_err())
@@ -248,8 +298,8 @@ impl Kept {
         sent
     }
 
-    /// Returns a job's count, and the stored pods that it leaves out.
-    fn report(&self, job: &JobId, epoch: Option<Epoch>) -> (UnstoredReport, Vec<PodId>) {
+    /// Returns a job's count, and the stored folders that it leaves out.
+    fn report(&self, job: &JobId, epoch: Option<Epoch>) -> (UnstoredReport, Vec<FolderId>) {
         let mut report = UnstoredReport {
             kind: job.kind.clone(),
             job: job.name.clone(),
@@ -258,6 +308,8 @@ impl Kept {
             ..UnstoredReport::default()
         };
         let mut stored = Vec::new();
+        let mut kept = BTreeSet::new();
+        let mut lost = BTreeSet::new();
         let jobs = self.jobs.lock();
         for (id, pod) in jobs.get(job).into_iter().flatten() {
             if pod.stage == Stage::Stored {
@@ -265,13 +317,15 @@ impl Kept {
                 continue;
             }
             match pod.record.bytes {
-                Some(_) => report.kept += 1,
-                None => report.lost += 1,
-            }
+                Some(_) => kept.insert(id.0),
+                None => lost.insert(id.0),
+            };
             if report.message.is_empty() {
                 report.message.clone_from(&pod.record.message);
             }
         }
+        report.kept = kept.len() as u32;
+        report.lost = lost.len() as u32;
         (report, stored)
     }
 
@@ -282,7 +336,7 @@ impl Kept {
         waiting.map(|pod| pod.record.clone()).collect()
     }
 
-    fn pods_in(&self, job: &JobId, is_wanted: impl Fn(Stage) -> bool) -> Vec<PodId> {
+    fn pods_in(&self, job: &JobId, is_wanted: impl Fn(Stage) -> bool) -> Vec<FolderId> {
         let jobs = self.jobs.lock();
         jobs.get(job)
             .into_iter()
@@ -293,17 +347,24 @@ impl Kept {
     }
 
     fn insert(&self, record: Record, stage: Stage) {
-        self.jobs.lock().entry(record.job()).or_default().insert(record.pod(), Pod { record, stage });
+        self.jobs.lock().entry(record.job()).or_default().insert(record.id(), Pod { record, stage });
     }
 
-    /// Changes a pod, and returns whether it has a record.
-    fn change(&self, pod: PodId, change: impl FnOnce(&mut Pod)) -> bool {
-        self.jobs.lock().values_mut().find_map(|pods| pods.get_mut(&pod)).map(change).is_some()
+    fn records(&self, pod: PodId) -> Vec<Record> {
+        let jobs = self.jobs.lock();
+        let own = jobs.values().flat_map(|pods| pods.range((pod, None)..).take_while(|(id, _)| id.0 == pod));
+        own.map(|(_, folder)| folder.record.clone()).collect()
+    }
+
+    fn set_stage(&self, id: FolderId, stage: Stage) {
+        if let Some(pod) = self.jobs.lock().values_mut().find_map(|pods| pods.get_mut(&id)) {
+            pod.stage = stage;
+        }
     }
 
     async fn write(&self, record: Record) {
         let root = self.root.clone();
-        let name = record_name(record.pod());
+        let name = record_name(record.id());
         let written = blocking(move || durable::write_json(&root, &name, &record, Durability::Synced)).await;
         if let Err(error) = written {
             tracing::warn!(%error, "cannot record unstored outputs; a restarted agent will not try them again");
@@ -311,10 +372,11 @@ impl Kept {
     }
 }
 
-/// Deletes a pod's folder, and the note beside it.
+/// Deletes a pod's folder, and the notes beside it.
 pub(super) fn delete(folder: &Path) {
     remove(folder);
     remove(&folder.with_file_name(log_note(folder)));
+    remove(&folder.with_file_name(changes_note(folder)));
     super::draft::files(folder).iter().for_each(|file| remove(file));
 }
 
@@ -324,12 +386,17 @@ fn remove(path: &Path) {
     }
 }
 
-fn folder_name(pod: PodId) -> String {
-    format!("{}-{}", pod.epoch.0, pod.serial)
+fn folder_name((pod, files): FolderId) -> String {
+    let suffix = match files {
+        None => "",
+        Some(Protected::FinalCheckpoint) => "-checkpoint",
+        Some(Protected::NamedFiles) => "-named",
+    };
+    format!("{}-{}{suffix}", pod.epoch.0, pod.serial)
 }
 
-fn record_name(pod: PodId) -> String {
-    format!("{}{RECORD_SUFFIX}", folder_name(pod))
+fn record_name(id: FolderId) -> String {
+    format!("{}{RECORD_SUFFIX}", folder_name(id))
 }
 
 #[cfg(test)]

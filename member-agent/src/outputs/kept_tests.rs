@@ -24,8 +24,14 @@ async fn keeping(hub: &FakeHub) -> (Kept, TempDir) {
     fs::write(kept.folder(POD).join("weights"), "1").unwrap();
     let details = OriginDetails { serial: POD.serial, ..OriginDetails::default() };
     let origin = OutputOrigin { epoch: POD.epoch.0, details: Some(details), ..OutputOrigin::default() };
-    kept.add(Record { namespace: "team".to_owned(), origin, message: "no room".to_owned(), bytes: Some(1) })
-        .await;
+    kept.add(Record {
+        namespace: "team".to_owned(),
+        origin,
+        checkpoint: None,
+        message: "no room".to_owned(),
+        bytes: Some(1),
+    })
+    .await;
     (kept, state)
 }
 

@@ -9,22 +9,25 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::{FutureExt, TryStreamExt};
-use muster_api::files::{OriginDetails, OutputOrigin, StoredTree, UploadRequest};
+use muster_api::files::{OriginDetails, OutputOrigin, PodPart, StoredTree, UploadRequest};
 use muster_files::{Content, Error, Progress, Rules, Scan};
 use muster_member_machine::EndReason;
-use muster_model::{ContentDigest, JobFiles, JobInput, mutant};
+use muster_model::{ContentDigest, EventSeverity, JobFiles, JobInput, mutant};
 use parking_lot::Mutex;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
+use super::changes::Wish;
 use super::draft;
 use crate::backend::{Backend, BackendError, LogOptions, PodId};
 use crate::data::Trees;
+use crate::events::JobEvents;
 use crate::file_tree::{self, blocking};
 use crate::shim::durable::{self, Durability};
 use crate::store::Store;
 
-const MINUTE: Duration = Duration::from_secs(60);
+pub(super) const MINUTE: Duration = Duration::from_secs(60);
 /// The minutes without progress after which an upload is given up.
 const STALLED_MINUTES: u32 = 10;
 /// The uploads that run at once. Each holds some packs in memory.
@@ -35,6 +38,10 @@ const COLLECT_PAUSE: Duration = Duration::from_secs(1);
 const LOG_MAX_BYTES: u64 = 256 << 20;
 /// The most names that an upload lists, so that it can replace earlier outputs.
 const NAMES_MAX: usize = 1_000;
+/// How long the log of a success without files may delay the job's end.
+const LOG_PATIENCE: Duration = Duration::from_secs(10);
+const CONTACT_PAUSE: Duration = Duration::from_millis(250);
+pub(super) const FORBIDDEN: u16 = 403;
 pub(super) const NO_ROOM: u16 = 507;
 
 /// What all uploads of a member share.
@@ -51,6 +58,7 @@ pub(super) struct Uploads {
 /// The outputs of one pod.
 pub(super) struct Upload {
     pub(super) uploads: Arc<Uploads>,
+    pub(super) events: JobEvents,
     pub(super) pod: PodId,
     pub(super) namespace: String,
     pub(super) origin: OutputOrigin,
@@ -61,6 +69,9 @@ pub(super) struct Upload {
     pub(super) folder: PathBuf,
     /// Set if the member keeps the outputs after a success.
     pub(super) keeping: Option<Keeping>,
+    /// Set if the job keeps its log, and perhaps the changed files of its working folder.
+    pub(super) wish: Option<Wish>,
+    pub(super) began: Instant,
 }
 
 /// The way of stored outputs into the member's cache.
@@ -118,6 +129,12 @@ impl Uploads {
             turns: Semaphore::new(PARALLEL),
             steps: AtomicU64::new(0),
             is_in_contact: AtomicBool::new(false),
+        }
+    }
+
+    pub(super) async fn wait_for_contact(&self) {
+        while !self.is_in_contact.load(Ordering::Relaxed) {
+            tokio::time::sleep(CONTACT_PAUSE).await;
         }
     }
 
@@ -203,8 +220,46 @@ impl Upload {
 
     /// Returns the origin for a folder in which the pod's log has this name.
     pub(super) fn origin_with(&self, log: String, left_out: String) -> OutputOrigin {
-        let details = OriginDetails { log, left_out, ..self.origin.details.clone().unwrap_or_default() };
+        let changed = durable::read_json(self.root(), &changes_note(&self.folder)).ok().flatten();
+        let details =
+            OriginDetails { log, left_out, changed, ..self.origin.details.clone().unwrap_or_default() };
         OutputOrigin { details: Some(details), ..self.origin.clone() }
+    }
+
+    /// Whether nothing waits for the pod's GPUs that would not also wait for its files.
+    pub(super) fn may_wait(&self) -> bool {
+        !matches!(self.reason, EndReason::Stopped | EndReason::Lost)
+    }
+
+    /// Notes the phrase on the changed files. It goes to the hub with the outputs, so that readers can tell when they are gone.
+    pub(super) fn note_changes(&self, phrase: &str) -> io::Result<()> {
+        DirBuilder::new().recursive(true).mode(0o700).create(&self.folder)?;
+        durable::write_json(self.root(), &changes_note(&self.folder), &phrase, Durability::UntilReboot)
+    }
+
+    /// Stores the log of a success without outputs. It is no result, so a failure only causes an Event.
+    async fn store_log(&self, log: String) {
+        let mut origin = self.origin_with(log.clone(), String::new());
+        let details = origin.details.get_or_insert_default();
+        details.part = Some(PodPart::Log);
+        let has_files = details.changed.as_ref().is_some_and(|phrase| !phrase.is_empty());
+        let stored = async {
+            self.add_log(&log).await.map_err(|cause| Error::File { path: self.folder.clone(), cause })?;
+            self.uploads.wait_for_contact().await;
+            let client = self
+                .uploads
+                .store
+                .client_within(&self.namespace, if has_files { MINUTE } else { LOG_PATIENCE });
+            let request = UploadRequest { output: Some(origin), ..UploadRequest::default() };
+            client.upload(scan_of(&self.folder).await?, request, &|_| {}).boxed().await
+        };
+        match stored.await {
+            Ok(_) | Err(Error::Refused { status: FORBIDDEN, .. }) => {}
+            Err(error) => {
+                let message = format!("The log of pod {} is only on its member: {error}", self.origin.pod);
+                self.events.note(EventSeverity::Normal, "LogNotStored", message);
+            }
+        }
     }
 
     /// Stores what there is, and returns what had to be left out.
@@ -231,6 +286,9 @@ impl Upload {
             Err(error) => return Err(error.to_string()),
         }
         if is_empty && gaps.is_empty() && self.reason == EndReason::Completed {
+            if self.wish.is_some() {
+                self.store_log(log).boxed().await;
+            }
             return Ok(gaps);
         }
         let mut origin = self.origin_with(log.clone(), gaps.concat());
@@ -308,7 +366,7 @@ impl Upload {
 
     /// Completes with a reason when the upload must be given up.
     async fn time_limit(&self, is_log_only: &AtomicBool) -> String {
-        if matches!(self.reason, EndReason::Stopped | EndReason::Lost) {
+        if !self.may_wait() {
             // Another job may be waiting for the pod's GPUs.
             tokio::time::sleep(MINUTE).await;
             return "a stopped pod has one minute for them".to_owned();
@@ -339,6 +397,11 @@ impl Upload {
 /// Returns the name of the file, beside a pod's folder, that says which of the files is the log.
 pub(super) fn log_note(folder: &Path) -> String {
     format!("{}.log-name", folder.file_name().unwrap_or_default().display())
+}
+
+/// Returns the name of the file, beside a pod's folder, with the phrase on its changed files.
+pub(super) fn changes_note(folder: &Path) -> String {
+    format!("{}.changed", folder.file_name().unwrap_or_default().display())
 }
 
 /// Returns the first name for the log that is not taken.

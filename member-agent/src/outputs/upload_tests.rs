@@ -1,12 +1,14 @@
 //! Uploads of the outputs of a simulated pod to a store in memory.
 
 use http::StatusCode;
+use muster_model::{Epoch, Key, Uid};
 use serde_json::json;
 use tempfile::{TempDir, tempdir};
 
 use super::*;
 use crate::backend::simulated::SimulatedBackend;
 use crate::backend::{Documents, PodIdentity, PodSpec};
+use crate::events::Events;
 use crate::shim::clock::SystemClock;
 use crate::store::fake::FakeHub;
 
@@ -29,6 +31,12 @@ async fn upload(hub: &FakeHub, reason: EndReason, files: &[&str]) -> (Upload, Te
     (
         Upload {
             uploads,
+            events: JobEvents {
+                events: Events::new().0,
+                job: Key::job("team", "train"),
+                uid: Uid(1),
+                epoch: Epoch(1),
+            },
             pod,
             namespace: "team".to_owned(),
             origin,
@@ -36,6 +44,8 @@ async fn upload(hub: &FakeHub, reason: EndReason, files: &[&str]) -> (Upload, Te
             container: None,
             folder,
             keeping: None,
+            wish: None,
+            began: Instant::now(),
         },
         state,
     )
