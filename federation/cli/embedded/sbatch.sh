@@ -17,9 +17,13 @@ find "$own/script" "$changed" "$own/script" >/dev/null 2>&1 || changed=-newer
 # The times of files advance in ticks, and on some shared disks only with a write.
 until echo >"$own/tick" && [ -n "$(find "$own/tick" -newer "$own/script")" ]; do [ -s "$own/tick" ] || exit; done
 
-"$interpreter" ${option:+"$option"} "$own/script" "$@" &
-script=$!
-for signal in HUP INT QUIT TERM USR1 USR2 URG XCPU; do
+# The script's commands inherit the writing end of a pipe, which so tells when the last of them has ended.
+if mkfifo "$own/alive" 2>/dev/null; then exec 8<>"$own/alive" 9<"$own/alive"; else exec 9</dev/null; fi
+"$interpreter" ${option:+"$option"} "$own/script" "$@" 9<&- &
+script=$! stopped=
+exec 8>&-
+trap 'interrupted=1 stopped=1; kill -s TERM $script 2>/dev/null' TERM
+for signal in HUP INT QUIT USR1 USR2 URG XCPU; do
     # shellcheck disable=SC2064
     trap "interrupted=1; kill -s $signal $script 2>/dev/null" "$signal"
 done
@@ -28,6 +32,8 @@ while interrupted=; do
     code=$?
     [ -n "$interrupted" ] || break
 done
+# A stop ends the script's shell at once, while its program still saves.
+while [ -n "$stopped" ] && interrupted= && { read -r _ <&9 || [ -n "$interrupted" ]; }; do :; done
 
 # shellcheck disable=SC2016
 keep='for file; do

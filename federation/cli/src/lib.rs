@@ -94,7 +94,7 @@ pub fn main(commit: Option<&'static str>) -> ExitCode {
         Command::Fence(args) => return agent::fence(args),
         Command::PodFiles { args } => {
             let done = muster_member_agent::backend::kubernetes::run_files_helper(&args);
-            return done.map_or_else(|error| exit::report(&error), |()| ExitCode::SUCCESS);
+            return done.unwrap_or_else(|error| exit::report(&error));
         }
         command => command,
     };

@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use super::delete::{Deletion, Doomed};
+use super::delete::{Deletion, Doomed, ask_about_outputs};
 use super::hub::HubArgs;
 use super::kinds::Kinds;
 use super::pick::JobName;
@@ -17,6 +17,9 @@ pub struct CancelArgs {
     /// Do not wait until the jobs are deleted
     #[arg(long)]
     no_wait: bool,
+    /// Do not ask about jobs whose outputs are not stored yet
+    #[arg(short, long)]
+    yes: bool,
     #[command(flatten)]
     hub: HubArgs,
 }
@@ -36,5 +39,6 @@ pub async fn run(args: CancelArgs) -> anyhow::Result<Exit> {
         wait: (!args.no_wait).then_some(None),
         word: Some("cancelled"),
     };
+    ask_about_outputs(&api, &doomed, args.yes).await?;
     deletion.of(&api, &doomed).await
 }

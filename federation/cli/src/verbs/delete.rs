@@ -1,22 +1,30 @@
 //! `muster delete`: deletes objects and waits until they are gone.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use http::{Method, StatusCode};
+use muster_model::{Keep, MissingOutputs};
 use serde_json::json;
 
 use super::batch::{self, Progress};
-use super::documents;
 use super::gone::{self, Leaving};
 use super::hub::HubArgs;
 use super::kinds::{Kinds, ServedKind};
 use super::logs::parse_duration;
-use super::pick::Pick;
+use super::pick::{Pick, WorkKind};
+use super::screen::warn;
+use super::terminal::is_terminal;
+use super::tracked_job::missing_outputs;
 use super::url::with_query;
+use super::{ask, documents};
 use crate::client::{Api, Reply};
 use crate::exit::{Exit, Failure};
+
+/// More jobs are read as one list.
+const ASKED_SINGLY_MAX: usize = 20;
 
 /// Arguments of `muster delete`.
 #[derive(Args)]
@@ -45,6 +53,9 @@ pub struct DeleteArgs {
     /// Treat a missing object as success
     #[arg(long)]
     ignore_not_found: bool,
+    /// Do not ask about jobs whose outputs are not stored yet
+    #[arg(short, long)]
+    yes: bool,
     /// Print only KIND/NAME
     #[arg(short, long, value_enum)]
     output: Option<NameOnly>,
@@ -102,6 +113,7 @@ pub async fn run(args: DeleteArgs) -> anyhow::Result<Exit> {
         wait: args.wait.then_some(args.timeout),
         word: args.output.is_none().then_some("deleted"),
     };
+    ask_about_outputs(&api, &doomed, args.yes).await?;
     let exit = deletion.of(&api, &doomed).await?;
     unserved.map_or(Ok(exit), |failure| Err(failure.into()))
 }
@@ -151,6 +163,42 @@ fn of_files(api: &Api, kinds: &Kinds, args: &DeleteArgs) -> anyhow::Result<(Vec<
         }
     }
     Ok((doomed, unserved))
+}
+
+/// Asks before a job goes whose outputs only its member has. Without a terminal, a job from before this question is
+/// deleted with a warning, because scripts rely on that.
+pub async fn ask_about_outputs(api: &Api, doomed: &[Doomed], yes: bool) -> Result<(), Failure> {
+    let jobs =
+        Vec::from_iter(doomed.iter().filter(|object| !yes && WorkKind::named(&object.kind.plural).is_some()));
+    let places: BTreeSet<String> = jobs.iter().map(|job| job.kind.collection(Some(&job.namespace))).collect();
+    let paths = if jobs.len() > ASKED_SINGLY_MAX {
+        Vec::from_iter(places)
+    } else {
+        jobs.iter().map(|job| job.path()).collect()
+    };
+    let names: BTreeSet<(&str, &str)> = jobs.iter().map(|job| (&*job.namespace, &*job.name)).collect();
+    for path in paths {
+        // The right to delete a job does not include that to read it.
+        let answer = api.request(Method::GET, &path, None).await?.json().unwrap_or_default();
+        for job in answer["items"].as_array().map_or(std::slice::from_ref(&answer), Vec::as_slice) {
+            let [namespace, name] =
+                ["namespace", "name"].map(|field| job["metadata"][field].as_str().unwrap_or_default());
+            let is_kept =
+                missing_outputs(job).is_some_and(|condition| condition["reason"] == MissingOutputs::KEPT);
+            if !is_kept || !names.contains(&(namespace, name)) {
+                continue;
+            }
+            let fact = format!(
+                "Job {name} has outputs that only its member has; they are lost unless the store gets room for them in time."
+            );
+            if is_terminal() || job["metadata"]["annotations"][Keep::ANNOTATION].is_string() {
+                ask::sure(&format!("{fact} Delete it?"), false)?;
+            } else {
+                warn(&format!("muster: warning: {fact}"));
+            }
+        }
+    }
+    Ok(())
 }
 
 impl Deletion {

@@ -36,10 +36,23 @@ pub async fn require_store(api: &Api) -> Result<(), Failure> {
 
 /// Fails if the hub lacks the route that came with these features.
 pub async fn require_route(api: &Api, path: &str, features: &str) -> Result<(), Failure> {
+    require(api, features, |document| document["paths"].get(path).is_some()).await
+}
+
+/// Fails if the hub stores no files from a working folder.
+pub async fn require_kept_files(api: &Api, features: &str) -> Result<(), Failure> {
+    require(api, features, |document| document["components"]["schemas"].get("PodPart").is_some()).await
+}
+
+async fn require(
+    api: &Api,
+    features: &str,
+    is_there: impl FnOnce(&serde_json::Value) -> bool,
+) -> Result<(), Failure> {
     let reply = api.call(&routes::OPENAPI).send().await?.reply;
     // Every user may read this document. Older hubs refuse the path, or do not know it.
     let has_document = ![StatusCode::NOT_FOUND, StatusCode::FORBIDDEN].contains(&reply.status);
-    if has_document && reply.json()?["paths"].get(path).is_some() {
+    if has_document && is_there(&reply.json()?) {
         return Ok(());
     }
     Err(Failure::unreachable(format!("this hub is too old for {features}; upgrade it, or do without them")))

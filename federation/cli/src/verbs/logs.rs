@@ -1,6 +1,7 @@
 //! `muster logs`: the log of a job or of a pod.
 
 mod follow;
+mod stored;
 mod streams;
 
 use std::time::Duration;
@@ -12,11 +13,13 @@ use serde_json::Value;
 
 pub use self::follow::Prefixed;
 use self::follow::{Follower, copy};
+use self::stored::StoredLogs;
 use self::streams::LogStreams;
 use super::hub::HubArgs;
-use super::pick::{WORK, WorkKind};
+use super::pick::{JobName, WORK, WorkKind};
 use super::pipeline_steps;
 use super::servers::{self, Server};
+use super::tracked_job::outcome;
 use super::url::{escape, with_query};
 use crate::client::Api;
 use crate::exit::{Exit, Failure};
@@ -209,7 +212,18 @@ async fn replicas(api: &Api, part: &LogPart, server: &Server<'_>, prefix: bool) 
 async fn job(api: &Api, part: &LogPart, kind: WorkKind, name: &str, prefix: Prefix) -> anyhow::Result<Exit> {
     let reply = api.request(Method::GET, &part.job_path(kind, name), None).await?;
     let job = reply.json()?;
-    if let Some(silence) = super::warnings::joined(&reply) {
+    let whole_name = JobName { kind, namespace: api.namespace.clone(), name: name.to_owned() };
+    let stored = || StoredLogs::find(api, &whole_name, &job);
+    let silence = super::warnings::joined(&reply);
+    let uid = job["metadata"]["uid"].as_str().unwrap_or_default();
+    let has_ended = outcome(&job).is_some();
+    if has_ended && (silence.is_some() || pods(api, part, uid).await?.is_empty()) {
+        let stored = stored().await;
+        if !stored.is_empty() {
+            return stored.print(api, part, prefix).await.map(|()| Exit::Done);
+        }
+    }
+    if let Some(silence) = silence {
         return Err(Failure::unreachable(silence).into());
     }
     let is_set = kind != WORK[0];
@@ -223,7 +237,13 @@ async fn job(api: &Api, part: &LogPart, kind: WorkKind, name: &str, prefix: Pref
     if part.follow {
         return Follower::new(api, part, &job, prefix.if_several(several)).run().await;
     }
-    let mut pods = pods(api, part, job["metadata"]["uid"].as_str().unwrap_or_default()).await?;
+    let mut pods = pods(api, part, uid).await?;
+    if pods.is_empty() && has_ended {
+        return Err(Failure::negative(format!(
+            "job {name} has ended, and no member or store has a log of it"
+        ))
+        .into());
+    }
     if pods.is_empty() {
         let job = kind.reference(name);
         let hint =
@@ -238,7 +258,16 @@ async fn job(api: &Api, part: &LogPart, kind: WorkKind, name: &str, prefix: Pref
     for pod in &pods {
         // Without any log, the hub's error says why.
         if pod.has_started || pods.iter().all(|pod| !pod.has_started) {
-            copy(api, &LogStreams::default(), part, &pod.name, prefix.of(pod).as_deref()).await?;
+            let Err(failure) =
+                copy(api, &LogStreams::default(), part, &pod.name, prefix.of(pod).as_deref()).await
+            else {
+                continue;
+            };
+            let stored = stored().await.of_pod(&pod.name);
+            if stored.is_empty() {
+                return Err(failure.into());
+            }
+            stored.print(api, part, prefix).await?;
         }
     }
     Ok(Exit::Done)

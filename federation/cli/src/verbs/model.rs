@@ -2,6 +2,7 @@
 
 mod copies;
 pub mod hugging_face;
+mod job_files;
 mod mlflow;
 mod register;
 mod tables;

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use http::{Method, StatusCode};
-use muster_model::{IdleRule, JobFiles};
+use muster_model::{IdleRule, JobFiles, Keep};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
@@ -137,7 +137,7 @@ async fn submit(api: Api, name: String, mut pod: PodArgs, window: Duration) -> R
     }
     let job = JobArgs::single(name, pod, ["/bin/sh", "-c", pod::PROGRAM].map(str::to_owned).into());
     let facts = job.pod.options.ask(&api, &job.pod.gpus).await?;
-    let Submission { mut manifest, secret, .. } = job.submission(&facts)?;
+    let Submission { mut manifest, secret, .. } = job.submission(&facts, Keep::NONE)?;
     super::run::limits::add(&api, &mut manifest).await;
     let metadata = &mut manifest["metadata"];
     metadata["labels"][LABEL] = json!("true");

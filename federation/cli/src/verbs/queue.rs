@@ -95,11 +95,15 @@ async fn waiting(args: ShowArgs, limit: u32) -> anyhow::Result<()> {
 }
 
 fn table(answer: &Queue, wide: bool, now: muster_model::TimeMs) -> String {
-    let jobs = || answer.reserved.iter().chain(&answer.jobs).chain(&answer.dependent);
+    let jobs = || answer.reserved.iter().chain(&answer.jobs).chain(&answer.dependent).chain(&answer.unheard);
     let has_queues = jobs().any(|job| job.queue.is_some());
     let has_estimates = jobs().any(|job| job.estimate.is_some());
     let row = |(number, job): (usize, &WaitingJob)| {
-        let without_position = if number < answer.reserved.len() { "reserved" } else { "later" };
+        let without_position = match number.checked_sub(answer.reserved.len()) {
+            None => "reserved",
+            Some(after) if after < answer.jobs.len() + answer.dependent.len() => "later",
+            Some(_) => "unknown",
+        };
         let position = job.position.map_or_else(|| without_position.to_owned(), |p| p.to_string());
         let queued_at = harmless(job.since.as_deref().unwrap_or_default());
         let mut row = vec![position, harmless(&job.job), harmless(&job.gpus), since(&queued_at, now)];

@@ -6,6 +6,7 @@ mod env_file;
 mod gang;
 pub mod gpus;
 pub mod headings;
+mod keep;
 pub mod limits;
 pub mod manifest;
 pub mod metrics;
@@ -23,7 +24,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use http::Method;
-use muster_model::JobFiles;
+use muster_model::{JobFiles, Keep};
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -52,7 +53,7 @@ const EXAMPLES: &str = "\
 Examples:
   muster run --gpus A100:8 --image train:1 --workdir . --output results -- python train.py
   muster run --nodes 2 --gpus 8 --image train:1 --workdir . -- torchrun train.py
-  muster run --spot --workdir . --checkpoint-dir checkpoints -- python train.py
+  muster run --spot --workdir . --checkpoint-dir out -- python train.py
   muster run --array 200 -- sh -c 'echo shard $JOB_COMPLETION_INDEX'
   muster run --sweep lr=0.1,0.01 --sweep seed=1..5 -- sh -c 'echo $lr $seed'
   muster run --secret-env HF_TOKEN --workdir . -- uv run train.py
@@ -66,7 +67,7 @@ Exit code: that of the command, or of the failed pod with the lowest index; 130 
 pub struct RunArgs {
     #[command(flatten)]
     job: JobArgs,
-    /// Fetch the files in $MUSTER_OUTPUT to this folder; with --dry-run, json and yaml mean -o
+    /// Fetch the files that the job writes to this folder; with --dry-run, json and yaml mean -o
     #[arg(long, value_name = "DIR", help_heading = headings::FILES)]
     output: Option<PathBuf>,
     /// Order the sweep's table by a field of metrics.json or a curve's last value, such as loss or max:accuracy
@@ -169,7 +170,9 @@ impl RunArgs {
     }
 
     fn submission(&self, facts: &HubFacts) -> Result<Submission, Failure> {
-        let mut submission = self.job.submission(facts)?;
+        // A batch script's files are its outputs already.
+        let mut submission =
+            self.job.submission(facts, if self.batch.is_some() { Keep::NONE } else { Keep::CHANGED })?;
         let manifest = &mut submission.manifest;
         if let Some(namespace) = &self.hub.namespace {
             manifest["metadata"]["namespace"] = json!(namespace);
@@ -278,12 +281,16 @@ async fn deliver(
         let first = delivery.sort.as_ref().map(|ranking| ranking.metric.as_str());
         screen::print(&metrics::table(&Indexes::of(&job.object), &rows, exit_codes, &found, first))?;
     }
-    let stored = outputs.iter().flat_map(Outputs::all).collect::<Vec<_>>();
-    let has_lost_outputs = outputs::print_warnings(&job.api, &job.name, &job.object, &stored).await;
+    let has_lost_outputs = match &outputs {
+        Ok(outputs) => outputs.print_warnings(&job.api, &job.name, &job.object).await,
+        Err(_) => outputs::print_warnings(&job.api, &job.name, &job.object, &[]).await,
+    };
     let complete = check_outputs(&job.name, &job.object);
     let Some(folder) = &delivery.folder else {
         // Failed pods always store their logs, which the user has just seen.
-        if outputs.is_ok_and(|outputs| outputs.items.iter().any(|item| item.exit_code == Some(0))) {
+        if outputs.is_ok_and(|outputs| {
+            outputs.kept.has_files() || outputs.items.iter().any(|item| item.exit_code == Some(0))
+        }) {
             warn(&how_to_fetch(&job.name));
         }
         return Ok(complete?);
@@ -291,10 +298,17 @@ async fn deliver(
     let about =
         |failure: Failure| failure.about(&format!("`muster outputs {}` tries again", job.name.arguments()));
     let outputs = outputs.map_err(about)?;
-    if !outputs.items.is_empty() {
+    if outputs.has_files() {
         outputs.fetch(folder).await.map_err(about)?;
     } else if !has_lost_outputs && complete.is_ok() {
-        warn("muster: warning: the job wrote no files to $MUSTER_OUTPUT, so there is nothing to fetch");
+        let others = if outputs::keeps_files(&job.object) {
+            ", and none of its working folder are stored"
+        } else {
+            ""
+        };
+        warn(&format!(
+            "muster: warning: the job wrote no files to $MUSTER_OUTPUT{others}, so there is nothing to fetch"
+        ));
     }
     outputs.mention_earlier_pods(&job.name);
     complete?;

@@ -15,6 +15,8 @@ use http::Method;
 use muster_api::plan::JobPlan;
 use muster_api::routes;
 use muster_api::words::Verdict;
+use muster_controller::manifests::surroundings;
+use muster_model::Surroundings;
 use serde_json::Value;
 
 use self::weights::Weights;
@@ -173,6 +175,16 @@ async fn describe(api: &Api, args: &ServeArgs, weights: &Weights, name: &str) ->
     let mut service = manifest::service(args, name, pod, &products, || weights.format())?;
     if let Some(uri) = weights.stored_uri() {
         manifest::set_storage(&mut service, &uri);
+    }
+    // The annotation changes the pods, so an older service would lose its replicas to the very command that made it.
+    let path = format!(
+        "/apis/serving.kserve.io/v1beta1/namespaces/{}/inferenceservices/{}",
+        escape(&api.namespace),
+        escape(name)
+    );
+    let present = api.request(Method::GET, &path, None).await?.json().ok();
+    if present.is_none_or(|present| surroundings::is_asked(&present["metadata"])) {
+        service["metadata"]["annotations"][Surroundings::ANNOTATION] = serde_json::json!("true");
     }
     Ok(service)
 }

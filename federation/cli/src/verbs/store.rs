@@ -135,7 +135,8 @@ fn describe(namespace: &str, usage: &StoreUse) -> String {
     if usage.omitted > 0 {
         text += &format!("{} smaller items are not shown; raise --limit.\n", usage.omitted);
     }
-    text += "\nBytes that items share count once. Unused folders give way to new uploads.\n";
+    text +=
+        "\nBytes that items share count once. Unused folders and changed files give way to new uploads.\n";
     text + "`muster store remove ID` removes an item.\n"
 }
 
@@ -149,6 +150,9 @@ fn row(item: &StoreItem) -> Vec<String> {
         ItemKind::Copy => "copy",
         ItemKind::Upload => "upload",
         ItemKind::Checkpoint => "checkpoint",
+        ItemKind::Files => "changed files",
+        ItemKind::Log => "log",
+        ItemKind::Awaited => "awaited outputs",
         ItemKind::Other => "other",
     };
     vec![
@@ -205,7 +209,7 @@ mod tests {
             ee   other                -                             0 B        0 B        in use
             7 smaller items are not shown; raise --limit.
 
-            Bytes that items share count once. Unused folders give way to new uploads.
+            Bytes that items share count once. Unused folders and changed files give way to new uploads.
             `muster store remove ID` removes an item.
         "#]]
         .assert_eq(&describe("vision", &usage()));

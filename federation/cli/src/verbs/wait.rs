@@ -12,6 +12,7 @@ use self::progress::Progress;
 use super::hub::HubArgs;
 use super::logs::parse_duration;
 use super::pick::JobName;
+use super::run::outputs::{Outputs, keeps_files};
 use super::screen::{say, warn};
 use super::tracked_job::{Outcome, POLL, TrackedJob, check_outputs};
 use super::{pipeline, pipeline_steps};
@@ -60,6 +61,11 @@ pub async fn run(args: WaitArgs) -> anyhow::Result<Exit> {
         let seconds = limit.as_secs();
         Failure::negative(format!("job {name} has not ended after {seconds} s; see `muster why {arguments}`"))
     })??;
+    if keeps_files(&job.object)
+        && let Ok(outputs) = Outputs::ask(&job.api, &job.name, &job.object).await
+    {
+        outputs.print_warnings(&job.api, &job.name, &job.object).await;
+    }
     job.check(&outcome).await?;
     check_outputs(&job.name, &job.object)?;
     Ok(Exit::Done)

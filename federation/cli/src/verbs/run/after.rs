@@ -17,8 +17,8 @@ pub struct AfterArgs {
     /// Start when this job has failed, and fail if it completes; may be repeated
     #[arg(long, value_name = "JOB", value_parser = job_name, help_heading = CHAIN)]
     after_failed: Vec<String>,
-    /// Wait for this job, and read its outputs at $MUSTER_INPUT_NAME; may be repeated
-    #[arg(long, value_name = "[NAME=]job/JOB", value_parser = job_name, help_heading = CHAIN)]
+    /// Wait for this job, and read its outputs, or a PATH of its working folder, at $MUSTER_INPUT_NAME; may be repeated
+    #[arg(long, value_name = "[NAME=]job/JOB[:PATH]", value_parser = job_name, help_heading = CHAIN)]
     input: Vec<String>,
     /// Expected size of the outputs, such as 200Gi, so that placement prices their way to the next job
     #[arg(long, value_name = "SIZE", help_heading = CHAIN)]

@@ -16,8 +16,8 @@ pub struct CheckpointArgs {
     /// Folder in which the program saves; it is stored at each interval, and restored before each start
     #[arg(long, value_name = "DIR", conflicts_with = "checkpoint_path", help_heading = CHECKPOINTS)]
     pub checkpoint_dir: Option<String>,
-    /// File that a complete subfolder has, such as trainer_state.json; subfolders without it are left out
-    #[arg(long, value_name = "NAME", requires = "checkpoint_dir", help_heading = CHECKPOINTS)]
+    /// File that a complete save has, such as done or weights/.metadata [default: those of common trainers]
+    #[arg(long, value_name = "PATH", requires = "checkpoint_dir", help_heading = CHECKPOINTS)]
     checkpoint_marker: Option<String>,
     /// Time for which files must stay unchanged before they are stored [default: 10s]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "checkpoint_dir")]
@@ -39,8 +39,13 @@ fn early_signal(text: &str) -> Result<String, &'static str> {
 }
 
 impl CheckpointArgs {
-    /// Tells a pod template how its program is stopped.
-    pub fn describe_stop(&self, template: &mut Value) {
+    /// Tells a Job's spec how its program is stopped. With checkpoints, an eviction or a lost Node is no failure of it.
+    pub fn describe_stop(&self, spec: &mut Value) {
+        if self.checkpoint_dir.is_some() {
+            spec["podFailurePolicy"] =
+                json!({"rules": [{"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}]});
+        }
+        let template = &mut spec["template"];
         if let Some(grace) = self.grace {
             template["spec"]["terminationGracePeriodSeconds"] = json!(grace.as_secs());
         }

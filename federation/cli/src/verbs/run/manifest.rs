@@ -19,6 +19,7 @@ use crate::verbs::logs::parse_duration;
 use crate::verbs::screen::warn;
 use crate::verbs::terminal::is_terminal;
 use muster_controller::manifests::indexes::SWEEP_ANNOTATION;
+use muster_controller::manifests::surroundings;
 use muster_controller::manifests::sweep::{self, Axis, PODS_MAX};
 
 const DEFAULT_IMAGE: &str = "busybox";
@@ -58,8 +59,11 @@ pub struct JobArgs {
     /// Allocate a terminal
     #[arg(short, long, requires = "stdin")]
     tty: bool,
-    /// The program and its arguments, passed on unchanged
-    #[arg(value_name = "COMMAND", required_unless_present = "stdin", trailing_var_arg = true)]
+    /// Give COMMAND to the image's entrypoint as its arguments
+    #[arg(long, requires = "image", conflicts_with = "stdin")]
+    args: bool,
+    /// The program and its arguments, passed on unchanged [default: those of the image]
+    #[arg(value_name = "COMMAND", required_unless_present_any = ["stdin", "image"], trailing_var_arg = true)]
     command: Vec<String>,
 }
 
@@ -90,6 +94,9 @@ pub struct PodArgs {
     /// Shell script that runs before the command, such as 'uv sync'
     #[arg(long, value_name = "SCRIPT", help_heading = FILES)]
     setup: Option<String>,
+    /// Protect these files of the working folder like outputs, such as out/ or '*.csv'; may be repeated. none keeps no changed files
+    #[arg(long, value_name = "PATTERN", value_parser = super::keep::pattern, help_heading = FILES)]
+    pub keep: Vec<String>,
     /// Do without $MUSTER_CACHE, in which uv, pip, conda and Hugging Face otherwise keep their downloads
     #[arg(long, help_heading = FILES)]
     pub no_cache: bool,
@@ -112,9 +119,9 @@ pub struct PodArgs {
 }
 
 impl PodArgs {
-    fn describe_image(&self, template: &mut Value) {
+    fn describe_image(&self, template: &mut Value, uses_entrypoint: bool) {
         let wish = if self.image.is_some() {
-            self.require_image.then_some(ImageUse::REQUIRED)
+            (self.require_image || uses_entrypoint).then_some(ImageUse::REQUIRED)
         } else {
             Some(ImageUse::UNNAMED)
         };
@@ -142,6 +149,7 @@ impl JobArgs {
             hang_timeout: None,
             stdin: false,
             tty: false,
+            args: false,
             command,
         }
     }
@@ -164,6 +172,11 @@ impl JobArgs {
                 "--checkpoint-dir restores the folder itself; remove `muster checkpoint` from the command",
             ));
         }
+        if self.uses_entrypoint() && (self.pod.setup.is_some() || !self.sweep.is_empty()) {
+            return Err(Failure::usage(
+                "--setup and --sweep run before a command, and the image's own is unknown; name it after --",
+            ));
+        }
         if self.pod.workdir.as_deref() == Some("") {
             return Err(Failure::usage("--workdir: the path is empty; write . for this folder"));
         }
@@ -175,11 +188,12 @@ impl JobArgs {
         self.check()?;
         let mut spec = self.counts()?;
         spec["template"] = json!({"spec": {"restartPolicy": "Never", "containers": [self.container()?]}});
-        self.pod.describe_image(&mut spec["template"]);
+        self.pod.describe_image(&mut spec["template"], self.uses_entrypoint());
+        surroundings::complete(&mut spec["template"]);
         if let Some(time) = self.pod.options.time {
             spec["template"]["spec"]["activeDeadlineSeconds"] = json!(time.as_secs());
         }
-        self.pod.options.checkpoints.describe_stop(&mut spec["template"]);
+        self.pod.options.checkpoints.describe_stop(&mut spec);
         if facts.is_restricted {
             restrict(&mut spec["template"]["spec"]);
         }
@@ -234,6 +248,10 @@ impl JobArgs {
         let gpus = self.pod.gpus.count.saturating_mul(self.nodes.map_or(1, |sizes| sizes.max));
         matches!(options.place.spot.as_deref(), Some("require" | "prefer"))
             .then(|| super::checkpoints::spot_advice(options.time, gpus))
+    }
+
+    fn uses_entrypoint(&self) -> bool {
+        self.args || (self.command.is_empty() && !self.stdin)
     }
 
     fn runs_checkpoint_command(&self) -> bool {
@@ -309,8 +327,10 @@ impl JobArgs {
         let launcher = sweep::launcher(&self.sweep).map_err(Failure::usage)?;
         let command: Vec<_> = launcher.iter().chain(&self.command).map(|word| literal(word)).collect();
         let image = self.pod.image.as_deref().unwrap_or(DEFAULT_IMAGE);
-        let mut container =
-            json!({"name": CONTAINER, "image": image, "command": command, "resources": self.resources()});
+        let mut container = json!({"name": CONTAINER, "image": image, "resources": self.resources()});
+        if !command.is_empty() {
+            container[if self.args { "args" } else { "command" }] = json!(command);
+        }
         if self.stdin {
             container["command"] = json!(["/bin/sh", "-c", literal(KEEPER)]);
             container["stdin"] = json!(true);
@@ -389,110 +409,5 @@ pub fn literal(text: &str) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use clap::Parser;
-
-    use super::*;
-
-    #[derive(Parser)]
-    struct Line {
-        #[command(flatten)]
-        job: JobArgs,
-    }
-
-    fn parse(line: &str) -> Result<JobArgs, clap::Error> {
-        Line::try_parse_from(format!("run {line}").split(' ')).map(|line| line.job)
-    }
-
-    fn options(line: &str, facts: &HubFacts) -> Value {
-        let job = parse(line).unwrap().manifest(facts).unwrap();
-        serde_json::from_str(job["metadata"]["annotations"]["muster.sh/placement-spec"].as_str().unwrap())
-            .unwrap()
-    }
-
-    #[test]
-    fn flags_become_placement_options() {
-        let facts = HubFacts {
-            products: vec!["NVIDIA-L4".to_owned()],
-            checkpoint_path: Some("s3://team".to_owned()),
-            is_restricted: false,
-        };
-        let line = "--gpus L4:2 --region aws/us-east-1 --max-hourly-cost 9.50 --time 2h \
-                    --deadline 2200-01-01T02:00:00+02:00 --checkpoint-every 10m --spot -- true";
-        let expected = json!({
-            "gpus": {"anyOf": [{"model": "NVIDIA-L4"}]},
-            "clusterSelector": {"matchExpressions": [
-                {"key": "topology.kubernetes.io/region", "operator": "In", "values": ["us-east-1"]},
-                {"key": "muster.sh/provider", "operator": "In", "values": ["aws"]},
-            ]},
-            "spot": "require",
-            "maxHourlyCost": "9.50",
-            "expectedDuration": "7200s",
-            "deadline": "2200-01-01T00:00:00Z",
-            "checkpoint": {"interval": "600s", "path": "s3://team"},
-        });
-        assert_eq!(options(line, &facts), expected);
-        assert_eq!(
-            options("--checkpoint-every 1m --checkpoint-path /own true", &facts)["checkpoint"]["path"],
-            "/own"
-        );
-        assert_eq!(options("--array 5 --parallelism 2 --time 1m true", &facts)["expectedDuration"], "180s");
-        assert!(parse("--checkpoint-every 1m true").unwrap().manifest(&HubFacts::default()).is_err());
-    }
-
-    #[test]
-    fn a_gang_gets_the_variables_of_torchrun() {
-        let line = "--nodes 2 --gpus 4 --cpus 8 --memory 64Gi --env PET_NNODES=1 torchrun";
-        let job = parse(line).unwrap().manifest(&HubFacts::default()).unwrap();
-        let container = &job["spec"]["template"]["spec"]["containers"][0];
-        let values = |name: &str| -> Vec<&str> {
-            let named = container["env"].as_array().unwrap().iter().filter(|one| one["name"] == name);
-            named.map(|one| one["value"].as_str().unwrap()).collect()
-        };
-        assert_eq!(values("PET_NPROC_PER_NODE"), ["4"]);
-        assert_eq!(values("PET_NNODES"), ["1"]);
-        assert_eq!(container["resources"]["requests"], json!({"cpu": "8", "memory": "64Gi"}));
-        assert_eq!(job["spec"]["parallelism"], 2);
-        assert_eq!(job["metadata"]["annotations"], json!({"muster.sh/gang-restart": "true"}));
-    }
-
-    #[test]
-    fn malformed_flags_are_refused() {
-        for flags in [
-            "--memory 64",
-            "--memory 64m",
-            "--cpus 0",
-            "--cpus 1.2.3",
-            "--nodes 0",
-            "--nodes 2 --array 2",
-            "--region a/b/c",
-            "--spot maybe",
-            "--max-hourly-cost cheap",
-            "--deadline 2001-01-01T00:00:00Z",
-            "--deadline tomorrow",
-            "--checkpoint-path /a",
-            "-t",
-            "-i --array 2",
-        ] {
-            assert!(parse(&format!("{flags} -- true")).is_err(), "{flags}");
-        }
-        assert!(parse("-it").is_ok());
-        assert!(parse("--gpus 1").is_err());
-    }
-
-    #[test]
-    fn a_local_file_in_the_command_is_noticed() {
-        let folder = tempfile::tempdir().unwrap();
-        std::fs::write(folder.path().join("train.py"), "").unwrap();
-        for (line, want) in [
-            ("python train.py", Some("train.py")),
-            ("-- run --script=./train.py", Some("./train.py")),
-            ("--workdir . python train.py", None),
-            ("--workdir src python train.py", Some("train.py")),
-            ("/bin/sh other.py .", None),
-        ] {
-            let warning = parse(line).unwrap().local_file_warning(folder.path());
-            assert_eq!(warning.as_deref().and_then(|text| text.split(' ').next()), want, "{line}");
-        }
-    }
-}
+#[path = "manifest_tests.rs"]
+mod tests;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use futures::{StreamExt, stream};
+use muster_api::files::PodPart;
 use muster_files::{Client, Error, read_file};
 use serde_json::{Map, Value};
 
@@ -22,12 +23,13 @@ pub use crate::verbs::ranking::Metrics;
 
 /// Reads all pods' files. One that cannot be read causes a warning.
 pub async fn read(outputs: &Outputs, exit_codes: &BTreeMap<Option<u32>, i64>) -> Metrics {
-    let reads = outputs
-        .items
-        .iter()
+    // A later file replaces an earlier one, so that of the outputs counts.
+    let kept = outputs.kept.extras.iter().filter(|item| item.part != Some(PodPart::Log));
+    let reads = kept
+        .chain(&outputs.items)
         // A successful pod that stored nothing must not show the metrics of a failed one before it.
         .filter(|item| item.exit_code == Some(0) || exit_codes.get(&index_of(item)) != Some(&0))
-        .map(|item| async move { (item, read_one(&outputs.client, &item.tree.name).await) });
+        .map(|item| async move { (item, read_one(&outputs.client, &item.tree.name, Path::new("")).await) });
     let mut reads = stream::iter(reads).buffered(PARALLEL);
     let mut metrics = Metrics::new();
     while let Some((item, result)) = reads.next().await {
@@ -50,11 +52,11 @@ pub async fn read(outputs: &Outputs, exit_codes: &BTreeMap<Option<u32>, i64>) ->
     metrics
 }
 
-/// Returns the file of one stored tree.
-pub async fn read_one(client: &Client, tree: &str) -> Result<Option<Vec<u8>>, Error> {
+/// Returns the file in a folder of one stored tree.
+pub async fn read_one(client: &Client, tree: &str, folder: &Path) -> Result<Option<Vec<u8>>, Error> {
     let tree = client.tree(tree).await?;
     let manifest = tree.manifest().await?;
-    read_file(&tree, &manifest, Path::new(FILE), FILE_BYTES_MAX).await
+    read_file(&tree, &manifest, &folder.join(FILE), FILE_BYTES_MAX).await
 }
 
 /// Python writes a diverged loss as `NaN` or `Infinity`. These are no JSON, so they become texts.

@@ -40,6 +40,9 @@ pub struct OptionArgs {
     /// Time between two checkpoints, such as 10m [default with --checkpoint-dir: 5m]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, help_heading = CHECKPOINTS)]
     pub checkpoint_every: Option<Duration>,
+    /// Time after which a member that is out of contact ends the job, so that it can start elsewhere [default on spot members: 1h]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, help_heading = CHECKPOINTS)]
+    fence_after: Option<Duration>,
     /// Bucket or shared folder for `muster checkpoint` [default: the namespace's muster.sh/checkpoint-path]
     #[arg(long, value_name = "URL", requires = "checkpoint_every", help_heading = CHECKPOINTS)]
     checkpoint_path: Option<String>,
@@ -113,6 +116,8 @@ impl OptionArgs {
             ("expectedDuration", self.time.map(|time| duration(time.saturating_mul(rounds)))),
             ("deadline", self.deadline.map(|time| json!(format!("{time:.0}")))),
             ("checkpoint", self.checkpoint(facts)?),
+            ("partitionPolicy", self.fence_after.map(|_| json!("Fence"))),
+            ("fenceAfter", self.fence_after.map(duration)),
         ];
         let mut spec = self.place.spec(&gpus.products(&facts.products));
         spec.extend(given(fields));

@@ -1,32 +1,35 @@
-//! `muster outputs`: fetches, lists or removes the stored outputs of a job's pods.
+//! `muster outputs`: fetches, lists or removes the stored outputs of a job's pods, and the files kept beside them.
 
 mod checkpoint;
+mod fetch;
 mod follow;
+mod kept;
 mod mirror;
+mod tables;
 mod warnings;
 
 use std::cmp::Reverse;
-use std::path::{Path, PathBuf};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
 
 use clap::Args;
 use http::{Method, StatusCode};
-use indicatif::HumanBytes;
-use muster_api::files::{OutputList, PodOutput};
+use muster_api::files::{OutputList, PodOutput, StoredTree};
 use muster_api::{routes, to_json};
 use muster_files::{Client, Error};
-use muster_model::JobFiles;
+use muster_model::{JobFiles, Keep};
 use serde_json::Value;
 
+use self::kept::Kept;
 pub use self::warnings::print_warnings;
 use crate::client::{Api, Target};
 use crate::exit::{Exit, Failure};
-use crate::verbs::files::{self, Bar};
-use crate::verbs::grid::grid;
+use crate::verbs::files;
 use crate::verbs::hub::HubArgs;
 use crate::verbs::output::DataFormat;
 use crate::verbs::pick::JobName;
 use crate::verbs::pipeline_steps;
-use crate::verbs::screen::{self, harmless, warn};
+use crate::verbs::screen::{self, warn};
 use crate::verbs::tracked_job::{Outcome, TrackedJob, check_outputs, outcome};
 use muster_controller::manifests::indexes::Indexes;
 
@@ -71,6 +74,7 @@ pub struct Outputs {
     pub items: Vec<PodOutput>,
     /// The outputs of earlier pods, and of earlier jobs with this name.
     earlier: Vec<PodOutput>,
+    pub kept: Kept,
     indexes: Indexes,
     /// Whether the job has one pod, apart from its replacements.
     is_single: bool,
@@ -123,17 +127,18 @@ async fn of_job(args: OutputsArgs) -> anyhow::Result<Exit> {
         return Ok(Exit::Done);
     }
     let outputs = Outputs::ask(&api, &name, &job).await?;
-    let is_lost = print_warnings(&api, &name, &job, &outputs.all().collect::<Vec<_>>()).await;
-    let has_some = outputs.all().next().is_some();
+    let is_lost = outputs.print_warnings(&api, &name, &job).await;
+    let has_earlier = outputs.earlier_files().next().is_some();
+    let has_some = has_earlier || outputs.has_files();
     if args.earlier {
         Box::pin(take_earlier(&args, &name, &outputs)).await?;
     } else if args.list && has_some {
         screen::print(&outputs.tables())?;
-    } else if outputs.items.is_empty() {
+    } else if !outputs.has_files() {
         check_outputs(&name, &job)?;
         let reason = if is_lost { "they were not stored" } else { why_none(&job) };
         let mut message = format!("job {} has no outputs: {reason}", name.name);
-        if has_some {
+        if has_earlier {
             message.push_str("; --earlier takes those of earlier jobs with its name");
         }
         return Err(Failure::negative(message).into());
@@ -170,13 +175,15 @@ async fn take_newest(args: &OutputsArgs, name: &JobName, outputs: &Outputs) -> a
         return Ok(());
     }
     // With --to, files that were not fetched stay.
-    let mut removed: Vec<&PodOutput> = outputs.items.iter().collect();
-    if args.to.is_none() {
-        removed.extend(outputs.earlier_pods());
-    }
+    let mut removed = Vec::from_iter(outputs.items.iter().chain(&outputs.kept.extras).map(|item| &item.tree));
+    removed.extend(outputs.kept.checkpoints.iter().map(|item| &item.tree));
+    let is_removed = |item: &&PodOutput| args.to.is_none() && Some(&item.job_uid) == outputs.uid();
+    removed.extend(
+        outputs.earlier.iter().chain(&outputs.kept.earlier).filter(is_removed).map(|item| &item.tree),
+    );
     outputs.remove(&removed).await?;
     screen::print(&format!("outputs of {} removed\n", name.kind.reference(&name.name)))?;
-    if removed.len() < outputs.all().count() {
+    if !outputs.earlier_files().all(|item| is_removed(&item)) {
         warn(&format!("earlier outputs remain; `muster outputs {} --list` shows them", name.arguments()));
     }
     Ok(())
@@ -184,15 +191,19 @@ async fn take_newest(args: &OutputsArgs, name: &JobName, outputs: &Outputs) -> a
 
 /// Fetches or removes the outputs of earlier pods and jobs.
 async fn take_earlier(args: &OutputsArgs, name: &JobName, outputs: &Outputs) -> anyhow::Result<()> {
-    if outputs.earlier.is_empty() {
+    if outputs.earlier_files().next().is_none() {
         return Err(Failure::negative(format!("job {} has no earlier outputs", name.name)).into());
     }
     if args.fetches_or_lists() {
         let folder = args.to.clone().unwrap_or_else(|| format!("{}-earlier-outputs", name.name).into());
-        outputs.download_all(&earlier_targets(&outputs.earlier)?, &folder).await?;
+        outputs.fetch_earlier(&folder).await?;
     }
     if args.remove {
-        outputs.remove(&outputs.earlier.iter().collect::<Vec<_>>()).await?;
+        outputs
+            .remove(&Vec::from_iter(
+                outputs.earlier.iter().chain(&outputs.kept.earlier).map(|item| &item.tree),
+            ))
+            .await?;
         screen::print(&format!("earlier outputs of {} removed\n", name.kind.reference(&name.name)))?;
     }
     Ok(())
@@ -211,10 +222,16 @@ pub async fn list(api: &Api, name: &JobName) -> Result<OutputList, Failure> {
 }
 
 fn stores_outputs(job: &Value) -> bool {
-    !matches!(
-        job["metadata"]["annotations"][JobFiles::OUTPUTS_ANNOTATION].as_str(),
-        None | Some("" | "false")
-    )
+    keeps_files(job)
+        || !matches!(
+            job["metadata"]["annotations"][JobFiles::OUTPUTS_ANNOTATION].as_str(),
+            None | Some("" | "false")
+        )
+}
+
+/// Whether a job keeps the changed files of its working folder.
+pub fn keeps_files(job: &Value) -> bool {
+    job["metadata"]["annotations"][Keep::ANNOTATION].as_str().is_some_and(|keep| keep != Keep::NONE)
 }
 
 fn has_one_pod(name: &JobName, job: &Value) -> bool {
@@ -235,13 +252,16 @@ fn why_none(job: &Value) -> &'static str {
     if outcome(job).is_none() {
         return "they are stored when a pod ends; add --follow, or try again after `muster wait`";
     }
+    if keeps_files(job) {
+        return "its pods wrote no files, their agents do not store them, or these were removed or have expired";
+    }
     "its pods wrote nothing to $MUSTER_OUTPUT, their agents do not store outputs, or these were removed or have expired"
 }
 
 impl Outputs {
     /// Lists the outputs. `job` is null if it was deleted.
     pub async fn ask(api: &Api, name: &JobName, job: &Value) -> Result<Outputs, Failure> {
-        let OutputList { mut items, mut earlier } = list(api, name).await?;
+        let OutputList { mut items, mut earlier, extras, checkpoints } = list(api, name).await?;
         // The job may have been replaced since it was read. An older hub has the uid only in the tree's name.
         if let Some(uid) = job["metadata"]["uid"].as_str() {
             items.retain(|item| item.job_uid == uid || item.tree.name.contains(uid));
@@ -250,13 +270,14 @@ impl Outputs {
         let stops_own_pods =
             !["Job", "Pod"].contains(&name.kind.kind) && outcome(job) == Some(Outcome::Complete);
         let is_single = has_one_pod(name, job)
-            && items.iter().all(|item| index_of(item).is_none())
+            && items.iter().chain(&extras).all(|item| index_of(item).is_none())
             && items.iter().filter(|item| item.exit_code == Some(0)).count() <= 1;
         if is_single {
             earlier.splice(..0, split_off_replaced(&mut items));
         }
         Ok(Outputs {
             client: files::client(api),
+            kept: Kept::new(extras, checkpoints, &items, job["metadata"]["uid"].as_str(), is_single),
             items,
             earlier,
             indexes: Indexes::of(job),
@@ -270,21 +291,15 @@ impl Outputs {
         self.items.iter().chain(&self.earlier)
     }
 
-    /// Downloads the newest outputs. Files of the same name are replaced, and a second call resumes.
-    pub async fn fetch(&self, folder: &Path) -> Result<(), Failure> {
-        let targets = targets(&self.items, &self.indexes, self.is_single)?;
-        self.download_all(&targets, folder).await?;
-        if !self.stops_own_pods
-            && let Some(warning) = unsuccessful_warning(self.items.iter())
-        {
-            warn(&warning);
-        }
-        Ok(())
+    /// Whether there is something to fetch.
+    pub fn has_files(&self) -> bool {
+        !self.items.is_empty() || self.kept.has_files()
     }
 
     /// Warns that the job's earlier pods left outputs, since a job that resumes from a checkpoint may not write them again.
     pub fn mention_earlier_pods(&self, name: &JobName) {
-        let pods = match self.earlier_pods().count() {
+        let own = self.earlier_files().filter(|item| Some(&item.job_uid) == self.uid());
+        let pods = match BTreeSet::from_iter(own.map(|item| (item.epoch, item.serial))).len() {
             0 => return,
             1 => "an earlier pod".to_owned(),
             count => format!("{count} earlier pods"),
@@ -295,73 +310,24 @@ impl Outputs {
         ));
     }
 
-    /// Returns the earlier outputs of the job itself.
-    fn earlier_pods(&self) -> impl Iterator<Item = &PodOutput> {
-        let uid = self.items.first().map(|item| &item.job_uid);
-        self.earlier.iter().filter(move |item| Some(&item.job_uid) == uid)
+    /// Returns the trees of earlier pods and jobs, without the logs of successes.
+    fn earlier_files(&self) -> impl Iterator<Item = &PodOutput> {
+        self.earlier.iter().chain(self.kept.earlier.iter().filter(|item| kept::has_files(item)))
     }
 
-    async fn download_all(&self, targets: &[(&PodOutput, String)], folder: &Path) -> Result<(), Failure> {
-        for (number, (item, inner)) in targets.iter().enumerate() {
-            let label = match targets.len() {
-                1 => "fetching".to_owned(),
-                count => format!("fetching {} of {count}:", number + 1),
-            };
-            let bar = Bar::new(&label);
-            let fetched = Box::pin(self.download(item, &folder.join(inner), &bar)).await;
-            let about = format!("outputs of pod {}", harmless(&item.pod));
-            fetched.map_err(|error| Failure::from(error).about(&about))?;
-        }
-        let bytes = targets.iter().map(|(item, _)| item.tree.bytes).sum();
-        warn(&format!("outputs are in {} ({})", folder.display(), HumanBytes(bytes)));
-        Ok(())
+    /// Returns the uid of the job itself, if it has stored anything.
+    fn uid(&self) -> Option<&String> {
+        self.items.iter().chain(&self.kept.extras).next().map(|item| &item.job_uid)
     }
 
-    async fn download(&self, item: &PodOutput, folder: &Path, bar: &Bar) -> Result<(), Error> {
-        let tree = self.client.tree(&item.tree.name).await?;
-        let manifest = tree.manifest().await?;
-        muster_files::download(&tree, manifest, folder, &|progress| bar.show(progress)).await
-    }
-
-    async fn remove(&self, items: &[&PodOutput]) -> Result<(), Failure> {
-        for item in items {
-            match self.client.remove(&item.tree.name).await {
+    async fn remove(&self, trees: &[&StoredTree]) -> Result<(), Failure> {
+        for tree in trees {
+            match self.client.remove(&tree.name).await {
                 Ok(()) | Err(Error::NotFound(_)) => {}
                 Err(error) => return Err(error.into()),
             }
         }
         Ok(())
-    }
-
-    /// Formats the newest outputs, those of the job's earlier pods, and those of earlier jobs.
-    fn tables(&self) -> String {
-        let uid = self.items.first().map(|item| &item.job_uid);
-        let of_earlier_jobs = self.earlier.iter().filter(|item| Some(&item.job_uid) != uid);
-        let parts = [
-            ("", self.items.iter().collect::<Vec<_>>(), &self.indexes),
-            ("Earlier pods:\n", self.earlier_pods().collect(), &self.indexes),
-            // The sweep's values belong to the present job.
-            ("Earlier jobs with this name:\n", of_earlier_jobs.collect(), &Indexes::of(&Value::Null)),
-        ];
-        let filled = parts.iter().filter(|(_, items, _)| !items.is_empty());
-        let tables =
-            filled.map(|(title, items, indexes)| format!("{title}{}", Outputs::table(items, indexes)));
-        tables.collect::<Vec<_>>().join("\n")
-    }
-
-    fn table(items: &[&PodOutput], indexes: &Indexes) -> String {
-        let row = |item: &PodOutput| {
-            vec![
-                index_of(item).map_or_else(|| harmless(&item.slot), |index| harmless(&indexes.label(index))),
-                harmless(&item.pod),
-                harmless(&item.cluster),
-                item.exit_code.map_or_else(|| "-".to_owned(), |code| code.to_string()),
-                HumanBytes(item.tree.bytes).to_string(),
-                harmless(&item.tree.expires),
-            ]
-        };
-        let rows: Vec<_> = items.iter().copied().map(row).collect();
-        grid(&["SLOT", "POD", "CLUSTER", "EXIT", "SIZE", "EXPIRES"], &rows)
     }
 }
 
@@ -369,20 +335,6 @@ impl Outputs {
 pub fn index_of(item: &PodOutput) -> Option<u32> {
     // A Pod may be named like a number.
     item.slot.parse().ok().filter(|_| item.slot != item.pod)
-}
-
-/// Names the pods that did not succeed, because their files may pass for the result of a job that did.
-fn unsuccessful_warning<'a>(items: impl Iterator<Item = &'a PodOutput>) -> Option<String> {
-    let mut unsuccessful = items.filter(|item| item.exit_code != Some(0));
-    let first = harmless(&unsuccessful.next()?.pod);
-    let pods = match unsuccessful.count() {
-        0 => format!("pod {first}"),
-        others => format!("pod {first} and {others} more"),
-    };
-    Some(format!(
-        "muster: warning: the outputs of {pods} are from a run that failed or was stopped; \
-         no later pod stored any files"
-    ))
 }
 
 /// Keeps the successful or else the last pod of a job with one pod. Returns the others, the newest first.
@@ -394,103 +346,4 @@ fn split_off_replaced(items: &mut Vec<PodOutput>) -> Vec<PodOutput> {
 /// Returns a value that is greater for later pods. Outputs of older versions differ only in their times.
 pub fn order(item: &PodOutput) -> (u64, u32, String) {
     (item.epoch, item.serial, item.tree.expires.clone())
-}
-
-/// Gives each earlier pod its own folder. Pods of some kinds of jobs keep their names, so the folder has their numbers too.
-fn earlier_targets(items: &[PodOutput]) -> Result<Vec<(&PodOutput, String)>, Failure> {
-    let mut targets = Vec::new();
-    for item in items {
-        // A member chose the name, so it must not select a path.
-        if !item.pod.chars().all(|c| c.is_ascii_alphanumeric() || c == '-' || c == '.') {
-            return Err(Failure::input(format!(
-                "the pod {:?} is no name for a folder, so nothing was fetched; check the agent of cluster {}",
-                item.pod,
-                harmless(&item.cluster)
-            )));
-        }
-        targets.push((item, format!("{}_{}-{}", item.pod, item.epoch, item.serial)));
-    }
-    Ok(targets)
-}
-
-/// Returns the outputs to fetch, each with its folder below the target.
-fn targets<'a>(
-    items: &'a [PodOutput],
-    indexes: &Indexes,
-    is_single: bool,
-) -> Result<Vec<(&'a PodOutput, String)>, Failure> {
-    if is_single {
-        return Ok(items.iter().map(|item| (item, String::new())).collect());
-    }
-    let mut targets = Vec::new();
-    for item in items {
-        if !is_folder_name(&item.slot) {
-            return Err(Failure::input(format!(
-                "the slot {:?} is no name for a folder, so nothing was fetched; check the agent of cluster {}",
-                item.slot,
-                harmless(&item.cluster)
-            )));
-        }
-        let folder = index_of(item).map_or_else(|| item.slot.clone(), |index| indexes.folder(index));
-        targets.push((item, folder));
-    }
-    Ok(targets)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn output(slot: &str, exit_code: i32) -> PodOutput {
-        PodOutput { slot: slot.to_owned(), exit_code: Some(exit_code), ..PodOutput::default() }
-    }
-
-    fn folders(items: &[PodOutput], is_single: bool) -> Result<Vec<String>, Failure> {
-        let targets = targets(items, &Indexes::of(&Value::Null), is_single)?;
-        Ok(targets.iter().map(|(item, folder)| format!("{} to ./{folder}", item.slot)).collect())
-    }
-
-    #[test]
-    fn a_single_job_yields_its_successful_pod() {
-        let mut items = vec![output("a-x", 1), output("a-y", 0), output("a-z", 1)];
-        assert_eq!(split_off_replaced(&mut items).len(), 2);
-        assert_eq!(folders(&items, true).unwrap(), ["a-y to ./"]);
-    }
-
-    #[test]
-    fn outputs_of_failed_and_stopped_pods_come_with_a_warning() {
-        let pod = |name: &str, exit_code: Option<i32>| PodOutput {
-            pod: name.to_owned(),
-            exit_code,
-            ..PodOutput::default()
-        };
-        let items = [pod("a", Some(0)), pod("b", Some(1)), pod("c", None)];
-        assert_eq!(unsuccessful_warning(items.iter().take(1)), None);
-        assert!(unsuccessful_warning(items.iter().take(2)).unwrap().contains("of pod b are from"));
-        assert!(unsuccessful_warning(items.iter()).unwrap().contains("of pod b and 1 more are from"));
-    }
-
-    #[test]
-    fn each_earlier_pod_has_a_folder_within_the_target() {
-        let pod = |name: &str, serial: u32| PodOutput {
-            pod: name.to_owned(),
-            epoch: 7,
-            serial,
-            ..PodOutput::default()
-        };
-        let items = [pod("a", 0), pod("a", 1)];
-        let folders: Vec<String> =
-            earlier_targets(&items).unwrap().into_iter().map(|(_, folder)| folder).collect();
-        assert_eq!(folders, ["a_7-0", "a_7-1"]);
-        assert!(earlier_targets(&[pod("../a", 0)]).is_err());
-    }
-
-    #[test]
-    fn each_slot_has_a_folder_within_the_target() {
-        let items = [output("0", 0), output("worker-1", 1)];
-        assert_eq!(folders(&items, false).unwrap(), ["0 to ./0", "worker-1 to ./worker-1"]);
-        for slot in ["", "..", "/a", "a/b"] {
-            assert!(folders(&[output(slot, 0)], false).is_err(), "{slot}");
-        }
-    }
 }

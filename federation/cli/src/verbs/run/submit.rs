@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use http::{Method, StatusCode};
-use muster_model::JobFiles;
+use muster_model::{JobFiles, Keep};
 use serde_json::{Value, json};
 
 use super::manifest::JobArgs;
@@ -15,7 +15,7 @@ use crate::exit::Failure;
 use crate::verbs::pick::{JobName, WORK};
 use crate::verbs::screen::warn;
 use crate::verbs::tracked_job::{POLL, TrackedJob, check_outputs};
-use crate::verbs::{warnings, workdir};
+use crate::verbs::{files, warnings, workdir};
 
 pub struct Submission {
     pub manifest: Value,
@@ -24,12 +24,14 @@ pub struct Submission {
 }
 
 impl JobArgs {
-    /// Builds the Job, and reads the values of its Secret.
-    pub fn submission(&self, facts: &HubFacts) -> Result<Submission, Failure> {
+    /// Builds the Job, and reads the values of its Secret. `keep` says what a job without `--keep` keeps.
+    pub fn submission(&self, facts: &HubFacts, keep: &str) -> Result<Submission, Failure> {
         let mut manifest = self.manifest(facts)?;
         manifest["metadata"]["annotations"][JobFiles::FLAGS_ANNOTATION] = json!("true");
         manifest["spec"]["template"]["metadata"]["annotations"][JobFiles::CACHE_ANNOTATION] =
             json!((!self.pod.no_cache).to_string());
+        manifest["metadata"]["annotations"][Keep::ANNOTATION] =
+            json!(super::keep::annotation(&self.pod.keep, keep)?);
         let secret = self.pod.secrets.add_to(&mut manifest)?;
         Ok(Submission { manifest, secret, has_own_image: self.pod.image.is_some() })
     }
@@ -37,6 +39,9 @@ impl JobArgs {
     /// Sends the working folder, once it is known that the job can use it.
     pub async fn send_files(&self, api: &Api, manifest: &mut Value) -> Result<(), Failure> {
         workdir::check_hub(api, manifest).await?;
+        if self.pod.keep.iter().any(|pattern| pattern != Keep::NONE) {
+            files::require_kept_files(api, "the patterns of --keep").await?;
+        }
         self.pod.secrets.check(api).await?;
         let names = workdir::Names { needed: &self.possible_paths(), secret: &self.pod.secrets.env_file };
         workdir::send(api, manifest, Path::new(""), &names).await

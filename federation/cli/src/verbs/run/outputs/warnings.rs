@@ -1,20 +1,45 @@
 //! Prints the warnings about a job's outputs: those that the store has, and the Events of the last hour.
 
+use std::collections::BTreeMap;
+
 use http::Method;
 use muster_api::files::PodOutput;
 use serde_json::Value;
 
+use super::Outputs;
 use crate::client::Api;
 use crate::verbs::pick::JobName;
 use crate::verbs::screen::{harmless, warn};
+use crate::verbs::tracked_job::outcome;
 use crate::verbs::url::{escape, with_query};
 
 /// The warnings that are printed for one job. Each pod of an array may have one.
 const WARNINGS_MAX: usize = 5;
 
+impl Outputs {
+    /// Like [`print_warnings`], and also names the changed files that were dropped.
+    pub async fn print_warnings(&self, api: &Api, name: &JobName, job: &Value) -> bool {
+        // The files of a running job may be on their way.
+        let has_ended = job.is_null() || outcome(job).is_some();
+        let dropped = if has_ended { self.kept.dropped(&self.items) } else { BTreeMap::new() };
+        print(api, name, job, &Vec::from_iter(self.all()), dropped).await
+    }
+}
+
 /// Prints the warnings, and returns whether some pod's outputs were not stored at all.
 /// If `job` is null, those of all jobs with the name count.
 pub async fn print_warnings(api: &Api, name: &JobName, job: &Value, stored: &[&PodOutput]) -> bool {
+    print(api, name, job, stored, BTreeMap::new()).await
+}
+
+/// `dropped` has a phrase on the dropped files of each pod.
+async fn print(
+    api: &Api,
+    name: &JobName,
+    job: &Value,
+    stored: &[&PodOutput],
+    mut dropped: BTreeMap<&str, &str>,
+) -> bool {
     let uid = job["metadata"]["uid"].as_str();
     let selector = match uid {
         Some(uid) => format!("involvedObject.uid={uid},type=Warning"),
@@ -31,7 +56,14 @@ pub async fn print_warnings(api: &Api, name: &JobName, job: &Value, stored: &[&P
     let gaps = own
         .filter_map(|item| Some(format!("the outputs of pod {} lack {}", item.pod, item.left_out.as_ref()?)));
     let messages = events.iter().map(|event| event["message"].as_str().unwrap_or_default().to_owned());
-    let warnings: Vec<String> = messages.chain(gaps).collect();
+    let mut warnings: Vec<String> = messages.chain(gaps).collect();
+    // A member's own Event also has the cause.
+    dropped.retain(|pod, _| {
+        !warnings.iter().any(|warning| warning.starts_with(&format!("Pod {pod} wrote files")))
+    });
+    warnings.extend(dropped.iter().map(|(pod, files)| {
+        format!("Pod {pod} wrote files that were dropped: {files}; they gave way to other uploads or were removed, and --keep protects such files")
+    }));
     for warning in warnings.iter().take(WARNINGS_MAX) {
         warn(&format!("muster: warning: {}", harmless(warning)));
     }
@@ -50,7 +82,7 @@ fn is_news(event: &Value, stored: &[&PodOutput]) -> bool {
     match event["reason"].as_str() {
         Some("OutputsMissing") => of_pod.next().is_none(),
         Some("OutputsIncomplete") => of_pod.all(|item| item.left_out.is_none()),
-        Some("OutputsRemoved") => true,
+        Some("OutputsRemoved" | "FilesDropped" | "FilesIncomplete" | "NothingKept") => true,
         _ => false,
     }
 }
