@@ -1,4 +1,4 @@
-"""Builds the images of the sessions, and pushes them to $REGISTRY. With `bench`, those of the benchmark instead."""
+"""Builds the images of the sessions, and pushes them to $REGISTRY. With `bench` or `programs`, those of that session instead."""
 
 import base64
 import gzip
@@ -144,6 +144,15 @@ def push_for_tests() -> None:
     push("large", [base, layer(entry(f"part{number}", data=os.urandom(1 << 20)) for number in range(24))], {})
 
 
+def push_for_programs(environment: pathlib.Path) -> None:
+    """Pushes an image that runs the programs of a shared conda environment, which has all libraries but the C library."""
+    programs = [path for path in [environment / "bin/python", environment / "lib/libtorch_cpu.so"] if path.exists()]
+    named = subprocess.run(["ldd", "/bin/sh", *programs], capture_output=True, text=True, check=True).stdout.split()
+    libraries = sorted({word for word in named if word.startswith("/lib")})
+    own = layer(entry(name[1:], data=pathlib.Path(name).read_bytes()) for name in libraries)
+    push("programs", [base_layer(), own], {"User": "4711", "WorkingDir": "/tmp"})
+
+
 def push_for_bench(mib: int, count: int) -> None:
     subprocess.run(["cc", "-static", "-O", "-o", "clock", "-xc", "-"], input=CLOCK.encode(), check=True)
     clock = layer([entry("clock", data=pathlib.Path("clock").read_bytes())])
@@ -164,5 +173,7 @@ def push_for_bench(mib: int, count: int) -> None:
 if __name__ == "__main__":
     if sys.argv[1:2] == ["bench"]:
         push_for_bench(int(sys.argv[2]), int(sys.argv[3]))
+    elif sys.argv[1:2] == ["programs"]:
+        push_for_programs(pathlib.Path(sys.argv[2]))
     else:
         push_for_tests()

@@ -1,15 +1,25 @@
-"""Stands for a training program: it saves each step in `out`, and resumes from the last one there."""
+"""Stands for a training program: it saves its step when it is told to stop, and resumes from there."""
 
+import signal
+import sys
 import time
 from pathlib import Path
 
 STEPS = 8
 
-saved = max((int(marker.parent.name) for marker in Path("out").glob("*/done")), default=0)
-print(f"starting after step {saved}", flush=True)
-for step in range(saved + 1, STEPS + 1):
+state = Path("out/step")
+step = int(state.read_text()) if state.exists() else 0
+
+
+def save_and_exit(*_: object) -> None:
+    state.write_text(str(step))
+    sys.exit(143)
+
+
+signal.signal(signal.SIGTERM, save_and_exit)
+print(f"starting after step {step}", flush=True)
+while step < STEPS:
     time.sleep(1)
-    folder = Path("out", str(step))
-    folder.mkdir(parents=True, exist_ok=True)
-    (folder / "done").touch()
+    step += 1
+Path("out/model").write_text(f"trained for {STEPS} steps\n")
 print(f"finished step {STEPS}")

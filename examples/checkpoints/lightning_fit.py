@@ -1,4 +1,4 @@
-"""Trains a tiny network with Lightning, and resumes from `out/last.ckpt`."""
+"""Trains a tiny network with Lightning, resumes from `out/last.ckpt`, and keeps the best model."""
 
 import os
 
@@ -15,7 +15,9 @@ class Regression(lightning.LightningModule):  # type: ignore[misc]
         self.layers = torch.nn.Sequential(torch.nn.Linear(8, 16), torch.nn.Tanh(), torch.nn.Linear(16, 1))
 
     def training_step(self, batch: torch.Tensor) -> torch.Tensor:
-        return torch.nn.functional.mse_loss(self.layers(batch), batch.sum(1, keepdim=True))
+        loss = torch.nn.functional.mse_loss(self.layers(batch), batch.sum(1, keepdim=True))
+        self.log("loss", loss, sync_dist=True)
+        return loss
 
     def configure_optimizers(self) -> torch.optim.Optimizer:
         return torch.optim.Adam(self.parameters())
@@ -24,8 +26,12 @@ class Regression(lightning.LightningModule):  # type: ignore[misc]
 lightning.seed_everything(1)
 model = Regression()
 batches = DataLoader(torch.randn(160, 8), batch_size=8)
-saves = ModelCheckpoint("out", filename="last", enable_version_counter=False)
+saves = ModelCheckpoint("out", monitor="loss", save_last=True)
+nodes = int(os.environ.get("WORLD_SIZE", "1"))
 
-trainer = lightning.Trainer(max_epochs=40, callbacks=[saves], enable_progress_bar=False)
+trainer = lightning.Trainer(max_epochs=40, num_nodes=nodes, callbacks=[saves], enable_progress_bar=False)
 trainer.fit(model, batches, ckpt_path="last")
-save_model(model, f"{os.environ['MUSTER_OUTPUT']}/model.safetensors")
+if trainer.is_global_zero:
+    os.makedirs("out/final", exist_ok=True)
+    save_model(model, "out/final/model.safetensors")
+    save_model(Regression.load_from_checkpoint(saves.best_model_path), "out/final/best.safetensors")

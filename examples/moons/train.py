@@ -70,20 +70,19 @@ def main() -> None:
     rng = random.Random(int(os.environ.get("seed", "1")))
     training, validation = moons(400, rng), moons(200, rng)
     network = Network(rng)
-    folder = Path(os.environ.get("MUSTER_OUTPUT", "."))
 
     for epoch in range(1, epochs + 1):
         rng.shuffle(training)
         for inputs, label in training:
             network.learn(inputs, label, rate)
         metrics = network.evaluate(validation)
-        with (folder / "metrics.jsonl").open("a") as curves:
+        with Path("metrics.jsonl").open("a") as curves:
             print(json.dumps({"step": epoch, **metrics}), file=curves)
         if epoch % 10 == 0:
             print(f"epoch {epoch}: loss {metrics['loss']}, accuracy {metrics['accuracy']}", flush=True)
 
-    (folder / "model.json").write_text(json.dumps({"hidden": network.hidden, "output": network.output}) + "\n")
-    (folder / "metrics.json").write_text(json.dumps(network.evaluate(validation)) + "\n")
+    Path("model.json").write_text(json.dumps({"hidden": network.hidden, "output": network.output}) + "\n")
+    Path("metrics.json").write_text(json.dumps(network.evaluate(validation)) + "\n")
 
 
 if __name__ == "__main__":

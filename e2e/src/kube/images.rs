@@ -20,10 +20,10 @@ pub const USER: &str = "docker.io/local/user:1";
 /// The image with `muster`, for the sidecars of fenced Pods.
 pub const MUSTER: &str = "docker.io/local/muster:1";
 /// Commands that are links to the program.
-const COMMANDS: [&str; 33] = [
+const COMMANDS: [&str; 35] = [
     "sh", "sleep", "echo", "cat", "ls", "kill", "date", "env", "touch", "wc", "head", "tail", "printf",
     "true", "stty", "tar", "grep", "nc", "stat", "dd", "find", "readlink", "mkdir", "chmod", "mv", "rm",
-    "rmdir", "ln", "od", "tr", "uname", "cp", "id",
+    "rmdir", "ln", "od", "tr", "uname", "cp", "id", "mkfifo", "test",
 ];
 /// Block size of a tar archive.
 const BLOCK: usize = 512;

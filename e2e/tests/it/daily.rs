@@ -54,8 +54,11 @@ impl Desk<'_> {
 
 async fn run(session: &str, muster: &Path, bug: &str) -> Option<Result<(), String>> {
     let [kubectl, kfp] = tools::or_skip([Tool::Kubectl134, Tool::Kfp])?;
-    let federation =
-        Federation::start(&Options { args: vec!["--controllers=1".to_owned()], ..Options::steady() });
+    let mut args = vec!["--controllers=1".to_owned()];
+    // A session may have the settings of its store beside it.
+    let store = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/it/daily/{session}.json"));
+    args.extend(store.exists().then(|| format!("--store-config={}", store.display())));
+    let federation = Federation::start(&Options { args, ..Options::steady() });
     let kfp = kfp.with_file_name("kfp-environment/bin").display().to_string();
     let variables = vec![("MUSTER_BUG", bug.to_owned()), ("KFP", kfp)];
     Some(Desk { federation: &federation, muster, kubectl: &kubectl, variables }.run(session).await)
@@ -73,6 +76,26 @@ async fn tokens_reach_only_the_pod() {
 #[tokio::test]
 async fn curves_and_outputs_are_seen_while_a_job_runs() {
     passes("curves").await;
+}
+
+#[tokio::test]
+async fn the_files_of_a_working_folder_come_back() {
+    passes("kept_files").await;
+}
+
+#[tokio::test]
+async fn results_outlast_a_full_store_and_an_outage() {
+    passes("full_store").await;
+}
+
+#[tokio::test]
+async fn a_stop_reaches_the_program_and_its_save_is_kept() {
+    passes("stops").await;
+}
+
+#[tokio::test]
+async fn a_program_finds_the_surroundings_of_its_own_machine() {
+    passes("surroundings").await;
 }
 
 #[tokio::test]

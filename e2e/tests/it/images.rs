@@ -27,6 +27,11 @@ fn pods_behave_as_on_kubernetes_under_an_ordinary_user() {
 }
 
 #[test]
+fn files_stops_and_surroundings_work_in_an_image() {
+    passes("programs.sh tools kept_files stops surroundings");
+}
+
+#[test]
 fn images_are_pulled_kept_private_and_preferred() {
     passes("pulls.sh");
 }

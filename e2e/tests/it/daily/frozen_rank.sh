@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 # One rank of a torchrun gang gets SIGSTOP. The gang restarts from its checkpoint, and ends with the same weights.
 
-cp "$CHECKOUT/e2e/tests/it/kube/travel/paced.py" examples/checkpoints
-FLAGS+=(--nodes 1..2 --workdir examples/checkpoints --checkpoint-dir out --checkpoint-marker .metadata)
+cp "$CHECKOUT/e2e/tests/it/daily/trainers/paced.py" examples/checkpoints
+FLAGS+=(--nodes 1..2 --workdir examples/checkpoints --checkpoint-dir out)
 muster run --name whole --output whole -- torchrun distributed.py
 
 # The home folder among its arguments marks the processes of this session.
@@ -16,4 +16,4 @@ prints '1 of 3.*tick' muster why frozen
 last=$(kubectl get pods --selector job-name=frozen --field-selector status.phase=Succeeded -o name | tail -1)
 test "$(kubectl logs "$last" -c main | grep -c 'tick step')" -lt 800
 muster outputs frozen --to frozen
-cmp {whole,frozen}/0/model.safetensors
+cmp {whole,frozen}/out/final/model.safetensors

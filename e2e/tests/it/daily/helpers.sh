@@ -4,6 +4,7 @@
 # CHECKOUT and HUB_STATE are folders, and KFP has a Python with the SDK of Kubeflow Pipelines.
 # With real members, REGION names the one under test, IMAGE has the programs in
 # TOOLS, pods reach this machine at ADDRESS, and SITE has the certificates of their package mirror.
+# LOGIN is USER:PASSWORD for the image's registry.
 # CLUSTER_KUBECONFIG works in the network of the process KUBELET.
 set -eEuo pipefail
 shopt -s inherit_errexit
@@ -25,6 +26,10 @@ cp -r "$CHECKOUT/examples" .
 # Flags that each new job gets.
 FLAGS=(--gpus 0 --cpus 0.1 --grace 3s)
 [ -z "${TOOLS-}" ] || FLAGS+=(--image "$IMAGE" -e "PATH=$TOOLS:/bin" -e USER=test -e OMP_NUM_THREADS=1 -e DO_NOT_TRACK=true)
+if [ -n "${LOGIN-}" ]; then
+    kubectl create secret docker-registry login --docker-server "${IMAGE%%/*}" --docker-username "${LOGIN%%:*}" --docker-password "${LOGIN#*:}"
+    FLAGS+=(--pull-secret login)
+fi
 
 muster() {
     case $1 in
@@ -55,6 +60,17 @@ recipe() {
 # within JOB SCRIPT
 within() {
     muster exec "job/$1" -- sh -c "$2"
+}
+
+# interrupt JOB: stops its pods, and lets it start again.
+interrupt() {
+    kubectl patch job "$1" --patch '{"spec": {"suspend": true}}'
+    eventually has_no_running_pod "$1"
+    kubectl patch job "$1" --patch '{"spec": {"suspend": false}}'
+}
+
+has_no_running_pod() {
+    test -z "$(kubectl get pods --selector "job-name=$1" --field-selector status.phase=Running -o name)"
 }
 
 # join NAME [FIELDS]: starts a process member, on which the following jobs run. It ends with the session.

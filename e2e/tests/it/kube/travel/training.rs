@@ -42,17 +42,17 @@ spec:
 
 #[tokio::test(flavor = "multi_thread")]
 async fn hugging_faces_trainer_survives() {
-    survives("trainer", "docs/recipes/hugging-face.md", "model.safetensors").await;
+    survives("trainer", "docs/recipes/hugging-face.md").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lightning_survives() {
-    survives("lightning", "docs/recipes/lightning.md", "model.safetensors").await;
+    survives("lightning", "docs/recipes/lightning.md").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_distributed_checkpoint_survives() {
-    survives("torchrun", "docs/recipes/torchrun.md", "0/model.safetensors").await;
+    survives("torchrun", "docs/recipes/torchrun.md").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -63,6 +63,21 @@ async fn a_gang_with_a_frozen_rank_restarts_from_its_checkpoint() {
 #[tokio::test(flavor = "multi_thread")]
 async fn conditions_checks_and_hangs_work_on_a_cluster() {
     pass(&[("node_conditions", CLUSTER), ("hangs", CLUSTER)]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn files_stops_and_surroundings_work_on_a_cluster() {
+    pass(&[("kept_files", CLUSTER), ("stops", CLUSTER), ("surroundings", CLUSTER)]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn real_trainers_end_as_in_one_folder_on_a_machine() {
+    pass(&[("trainers", LAB)]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn real_trainers_end_as_in_one_folder_on_a_cluster() {
+    pass(&[("trainers", CLUSTER)]).await;
 }
 
 /// Runs sessions of `daily/`, each in its region.
@@ -96,7 +111,7 @@ async fn pass(sessions: &[(&str, &str)]) {
     assert_eq!(failed, []);
 }
 
-async fn survives(job: &str, page: &str, weights: &str) {
+async fn survives(job: &str, page: &str) {
     let Some(clusters) = clusters() else { return };
     let Some([kubectl, _weed, python]) = tools::or_skip([Tool::Kubectl134, Tool::SeaweedFs, Tool::Training])
     else {
@@ -142,8 +157,8 @@ async fn survives(job: &str, page: &str, weights: &str) {
     assert!(steps < STEPS, "the job started from zero");
 
     succeeded(world.muster(&format!("outputs {job} --to moved"))).await;
-    let [whole, moved] =
-        ["whole", "moved"].map(|run| fs::read(world.path(run).join(weights)).expect("the weights"));
+    let [whole, moved] = ["whole", "moved"]
+        .map(|run| fs::read(world.path(run).join("out/final/model.safetensors")).expect("the weights"));
     assert!(whole == moved, "the weights differ");
 }
 
@@ -156,7 +171,7 @@ fn recipe(world: &World, page: &str) -> [String; 3] {
     let (launcher, program) = command.split_once(' ').expect("a program");
     let file = format!("examples/checkpoints/{program}");
     world.write(&file, &fs::read(checkout.join(&file)).expect("the example"));
-    world.write("examples/checkpoints/paced.py", include_bytes!("paced.py"));
+    world.write("examples/checkpoints/paced.py", include_bytes!("../../daily/trainers/paced.py"));
     [flags, launcher, program].map(str::to_owned)
 }
 

@@ -1,0 +1,24 @@
+# shellcheck shell=bash
+# Runs sessions of tests/it/daily in an image, as a user whom that image does not know.
+# The arguments are a folder whose `bin` the jobs get, and the sessions.
+# shellcheck source=e2e/images/common.sh
+. "$CHECKOUT/e2e/images/common.sh"
+trap clean_up EXIT
+mkdir -p "$1"
+start_registry programs "$1"
+# shellcheck disable=SC2119
+start_hub
+agent box "nodes: [{count: 1, cpu: '8', memory: 16Gi, gpu: {model: NVIDIA-L4, count: 2}}],
+    images: {certificates: $PWD/site.pem, shared: [{path: $(realpath "$1")}]}"
+
+for session in "${@:2}"; do
+    mkdir "$session"
+    cp -r bin hub/kubeconfig "$session"
+    (
+        export REGION=box IMAGE=$REGISTRY/programs:1 HUB_STATE=$PWD/hub BASH_ENV=$CHECKOUT/e2e/tests/it/daily/helpers.sh
+        TOOLS=$(realpath "$1")/bin
+        export TOOLS
+        cd "$session"
+        bash "$CHECKOUT/e2e/tests/it/daily/$session.sh"
+    )
+done

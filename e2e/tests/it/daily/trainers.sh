@@ -1,0 +1,57 @@
+# shellcheck shell=bash
+# Real trainers, each behind a script and stopped at random moments, end as they do uninterrupted in one local folder.
+# TRAINERS has words such as hf_trainer:2, a program and its number of pods.
+
+# Orbax joins the parts of all ranks on its first one, so a gang of it needs a shared volume.
+TRAINERS=${TRAINERS:-$(echo {hf_trainer,lightning_fit,distributed,accelerate_fsdp,deepspeed_zero}:{1,2} orbax_manager:1)}
+
+cp "$CHECKOUT"/e2e/tests/it/daily/trainers/*.py examples/checkpoints
+VARIABLES=(OMP_NUM_THREADS=1 HF_HUB_OFFLINE=1 DS_ACCELERATOR=cpu ACCELERATE_USE_CPU=1)
+STOPS=${STOPS:-3}
+FLAGS+=(--grace 10s)
+for variable in "${VARIABLES[@]}"; do FLAGS+=(-e "$variable"); done
+
+# digest FOLDER: lists the files below `out`, and the hashes of the final and of the best weights.
+digest() {
+    (cd "$1/out" && find . -type f | LC_ALL=C sort && sha256sum final/*.safetensors)
+}
+
+# ticks JOB: prints the number of steps and saves of the job's running first rank.
+ticks() {
+    local pod
+    pod=$(kubectl get pods -l "job-name=$1" --field-selector status.phase=Running -o name | grep -v -- "$1-1-")
+    muster logs "$pod" | grep -c '^tick'
+}
+
+has_ticked() {
+    (($(ticks "$1") > $2))
+}
+
+for trainer in $TRAINERS; do
+    program=${trainer%:*} pods=${trainer#*:} name=${trainer//[_:]/-}
+    launcher=torchrun gang=(--nodes "$pods")
+    if [[ $trainer =~ ^(hf_trainer|lightning_fit|orbax_manager):1 ]]; then launcher=python gang=(); fi
+    # Lightning needs no launcher.
+    [ "$trainer" != lightning_fit:2 ] || launcher=python
+
+    cp -r examples/checkpoints "$name-oracle"
+    local_launcher=(python)
+    [ "${#gang[@]}" = 0 ] || local_launcher=(torchrun --standalone --local-addr 127.0.0.1 --nproc-per-node "$pods")
+    (cd "$name-oracle" && mkdir out && env "${VARIABLES[@]}" "PATH=$TOOLS:/bin" "${local_launcher[@]}" "$program.py" >log 2>&1) ||
+        { tail -n 40 "$name-oracle/log" && false; }
+
+    printf '%s paced.py %s.py\necho finished\n' "$launcher" "$program" >examples/checkpoints/paced.sh
+    muster run --name "$name" "${gang[@]}" --workdir examples/checkpoints --checkpoint-dir out --detach -- sh paced.sh
+    for ((stop = 0; stop < STOPS; stop++)); do
+        moment=$((12 + RANDOM % 30))
+        echo "$trainer: a stop after $moment ticks"
+        eventually has_ticked "$name" "$moment"
+        interrupt "$name"
+    done
+    muster wait "$name" --timeout 10m
+    (($(muster events "job/$name" | grep -c Resuming) > 0))
+    muster outputs "$name" --to "$name"
+    diff <(digest "$name-oracle") <(digest "$name")
+    muster delete job "$name"
+    echo "$trainer: equal"
+done
