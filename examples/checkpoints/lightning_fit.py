@@ -27,7 +27,7 @@ lightning.seed_everything(1)
 model = Regression()
 batches = DataLoader(torch.randn(160, 8), batch_size=8)
 saves = ModelCheckpoint("out", monitor="loss", save_last=True)
-nodes = int(os.environ.get("WORLD_SIZE", "1"))
+nodes = int(os.environ.get("MUSTER_WORLD_SIZE", "1"))
 
 trainer = lightning.Trainer(max_epochs=40, num_nodes=nodes, callbacks=[saves], enable_progress_bar=False)
 trainer.fit(model, batches, ckpt_path="last")

@@ -13,9 +13,9 @@ use super::peer::PeerMissing;
 use super::report::{Report, Sample, Summary, Target};
 use super::{
     admission, against, bulk, checkpoint, console, console_pages, create, disk, echo, failover, faults,
-    finished, idle, idle_agent, kube, ledger, list, machine, memory, million, openb, pipeline, placement,
-    quota, replan, restart_all, restore, scrape, serving, spot, spread, storm, submit, table, throughput,
-    transfer,
+    finished, idle, idle_agent, keep, kube, ledger, list, machine, memory, million, openb, pipeline,
+    placement, quota, replan, restart_all, restore, scrape, serving, spot, spread, storm, submit, table,
+    throughput, transfer,
 };
 
 /// Benchmarks Muster against comparable systems (peers).
@@ -98,6 +98,8 @@ enum Name {
     Restore,
     /// From POST to the job's own process
     SubmitToRun,
+    /// The time that keeping changed files adds to a job that wrote none
+    Keep,
     /// CPU of an agent at rest with 2,000 and 20,000 finished pods
     IdleAgent,
     /// Memory and read time of finished jobs, in memory and on disk
@@ -174,6 +176,7 @@ impl Name {
             Name::Failover => bench("failover", failover::measure, failover::targets),
             Name::RestartAll => bench("restart-all", restart_all::measure, restart_all::targets),
             Name::Restore => bench("restore", restore::measure, restore::targets),
+            Name::Keep => bench("keep", keep::measure, keep::targets),
             Name::SubmitToRun => bench("submit-to-run", submit::measure, submit::targets),
             Name::IdleAgent => bench("idle-agent", idle_agent::measure, idle_agent::targets),
             Name::Finished => bench("finished", finished::measure, |_| Vec::new()),

@@ -33,6 +33,7 @@ mod forecast;
 mod hey;
 mod idle;
 mod idle_agent;
+mod keep;
 mod kube;
 mod ledger;
 mod list;

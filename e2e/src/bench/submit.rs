@@ -23,7 +23,7 @@ use super::subject::front_of;
 use crate::local::{Federation, Options, condition, job, until_within};
 
 /// How long a job may take.
-const PATIENCE: Duration = Duration::from_secs(30);
+pub(super) const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Milliseconds from POST.
 struct Steps {
@@ -35,13 +35,13 @@ struct Steps {
 
 /// Times at which a watch first reported each state of a job.
 #[derive(Clone, Copy, Debug, Default)]
-struct Milestones {
+pub(super) struct Milestones {
     placed: Option<Moment>,
     running: Option<Moment>,
-    complete: Option<Moment>,
+    pub(super) complete: Option<Moment>,
 }
 
-type Watched = Arc<Mutex<BTreeMap<String, Milestones>>>;
+pub(super) type Watched = Arc<Mutex<BTreeMap<String, Milestones>>>;
 
 /// Runs the `submit-to-run` benchmark.
 pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
@@ -103,7 +103,7 @@ async fn submit(endpoint: &Endpoint, watched: &Watched, folder: &Path, name: &st
 }
 
 /// Records when a job was first reported as placed, running and complete.
-fn note(event: &Value, watched: &Watched) {
+pub(super) fn note(event: &Value, watched: &Watched) {
     let job = &event["object"];
     let Some(name) = job["metadata"]["name"].as_str() else { return };
     let Ok(mut watched) = watched.lock() else { return };

@@ -58,9 +58,11 @@ async fn run(session: &str, muster: &Path, bug: &str) -> Option<Result<(), Strin
     // A session may have the settings of its store beside it.
     let store = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/it/daily/{session}.json"));
     args.extend(store.exists().then(|| format!("--store-config={}", store.display())));
-    let federation = Federation::start(&Options { args, ..Options::steady() });
+    let options = Options { args, ..Options::steady() };
+    let federation = Federation::start(&if bug.is_empty() { options } else { options.with_bug(bug) });
     let kfp = kfp.with_file_name("kfp-environment/bin").display().to_string();
-    let variables = vec![("MUSTER_BUG", bug.to_owned()), ("KFP", kfp)];
+    let mut variables = vec![("MUSTER_BUG", bug.to_owned()), ("KFP", kfp)];
+    variables.extend((!bug.is_empty()).then(|| ("PATIENCE", "45".to_owned())));
     Some(Desk { federation: &federation, muster, kubectl: &kubectl, variables }.run(session).await)
 }
 
@@ -173,11 +175,58 @@ async fn runtimes_transformers_leaders_and_websockets_serve() {
     passes("kserve_forms").await;
 }
 
+/// Runs a session with each bug. It must fail, with these words.
+#[cfg(debug_assertions)]
+async fn catches(session: &str, bugs: &[(&str, &str)]) {
+    let muster = Path::new(env!("CARGO_BIN_EXE_muster_with_bug"));
+    for (bug, words) in bugs {
+        let Some(result) = run(session, muster, bug).await else { return };
+        assert!(result.expect_err(bug).contains(words), "{bug}");
+        println!("\n{bug}: caught by a test");
+    }
+}
+
 #[cfg(debug_assertions)]
 #[tokio::test]
 async fn a_mutant_that_hides_a_failed_copy_is_caught() {
-    let muster = Path::new(env!("CARGO_BIN_EXE_muster_with_bug"));
-    let Some(result) = run("ssh", muster, "sftp_writes_are_not_awaited").await else { return };
-    assert!(result.unwrap_err().contains("succeeded: sftp"));
-    println!("\nsftp_writes_are_not_awaited: caught by a test");
+    catches("ssh", &[("sftp_writes_are_not_awaited", "succeeded: sftp")]).await;
+}
+
+#[cfg(debug_assertions)]
+#[tokio::test]
+async fn mutants_that_lose_results_are_caught() {
+    let bugs = [
+        ("dropped_files_are_read", "lacks has dropped"),
+        ("large_files_take_small_ones_along", "lacks dropped: large"),
+        ("final_checkpoints_are_tried_once", "succeeded: muster run --name train"),
+        ("deletions_lose_outputs", "job named has no outputs"),
+        ("named_files_give_way", "succeeded: fill"),
+        ("final_checkpoints_give_way", "succeeded: fill"),
+        ("kept_files_ignore_regions", "lacks allowedRegions"),
+        ("changed_downloads_stay", "added-later"),
+    ];
+    catches("full_store", &bugs).await;
+}
+
+#[cfg(debug_assertions)]
+#[tokio::test]
+async fn mutants_that_lose_a_save_are_caught() {
+    let bugs = [
+        ("only_clean_exits_keep_a_save", "wait direct"),
+        ("pods_end_with_their_shell", "wait behind"),
+        ("ranks_keep_their_old_shards", "step-1/shard-1.distcp"),
+        ("waiters_resume_from_their_submission", "wait later"),
+    ];
+    catches("stops", &bugs).await;
+}
+
+#[cfg(debug_assertions)]
+#[tokio::test]
+async fn mutants_of_the_surroundings_are_caught() {
+    catches(
+        "surroundings",
+        &[("each_pod_has_another_path", "wait moved"), ("datasets_are_writable", "--data rows")],
+    )
+    .await;
+    catches("bad_nodes", &[("jobs_return_to_barred_nodes", "lacks ^[3-6]$")]).await;
 }

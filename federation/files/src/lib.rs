@@ -42,5 +42,5 @@ pub use overlay::{Layer, overlay};
 pub use pack::{PACK_BYTES_MAX, Pack, Progress, ReadPacks, Report, WritePacks};
 pub use pack_store::PackStore;
 pub use packs::Packs;
-pub use scan::{Rules, Scan};
+pub use scan::{Rules, Scan, size_text};
 pub use upload::upload;

@@ -87,7 +87,7 @@ impl Scan {
         let folder = folder.canonicalize().map_err(Error::at(folder))?;
         let scan = walk::list(folder, rules, environment)?;
         if scan.bytes() > rules.bytes_max {
-            return Err(rules.refuse(&size(rules.bytes_max), &scan.largest_parts(rules.bytes_max)));
+            return Err(rules.refuse(&size_text(rules.bytes_max), &scan.largest_parts(rules.bytes_max)));
         }
         Ok(scan)
     }
@@ -132,7 +132,7 @@ impl Scan {
                 [file] => shown(&file.name),
                 _ => format!("{} files in {}", files.len(), shown(group)),
             };
-            parts.push((bytes, format!("{name} ({})", size(bytes))));
+            parts.push((bytes, format!("{name} ({})", size_text(bytes))));
         }
         // Leaving out a tiny part would not help.
         let largest = parts.iter().map(|(bytes, _)| *bytes).max().unwrap_or(0);
@@ -157,11 +157,15 @@ fn top_folder(name: &Path) -> &Path {
     top.map_or(Path::new("."), Path::new)
 }
 
-fn size(bytes: u64) -> String {
+/// Returns a size for a message, rounded up.
+pub fn size_text(bytes: u64) -> String {
     if bytes < (1 << 20) {
         return format!("{} KiB", bytes.div_ceil(1 << 10));
     }
-    format!("{} MiB", bytes.div_ceil(1 << 20))
+    if bytes < (16 << 30) {
+        return format!("{} MiB", bytes.div_ceil(1 << 20));
+    }
+    format!("{} GiB", bytes.div_ceil(1 << 30))
 }
 
 /// Returns the texts with the largest amounts.

@@ -4,8 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use muster_files::live::{Folder, Listed, Listing, LocalFolder, Patterns, Pruning, Selection};
-use muster_files::{Content, Entry, Error};
-use muster_model::quantity::bytes_text;
+use muster_files::{Content, Entry, Error, size_text};
 use muster_model::{DesiredAttempt, JobFiles, Keep};
 
 use crate::backend::{Backend, PodFolder, PodId};
@@ -95,9 +94,9 @@ impl Changes {
     }
 }
 
-/// Names files that are sorted by size, such as `5 files (2 GiB), such as out/model.bin`. It is empty if there are none.
+/// Names files that are sorted by size, such as `5 files (14 MiB), such as out/model.bin`. It is empty if there are none.
 pub(super) fn phrase(files: &[Listed]) -> String {
-    let bytes = bytes_text(files.iter().map(|file| file.entry.bytes()).fold(0, u64::saturating_add));
+    let bytes = size_text(files.iter().map(|file| file.entry.bytes()).fold(0, u64::saturating_add));
     let largest = files.iter().rev().take(NAMED_MAX);
     let names =
         Vec::from_iter(largest.map(|file| file.entry.name.to_string_lossy().escape_debug().to_string()))

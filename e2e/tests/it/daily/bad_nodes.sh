@@ -48,3 +48,12 @@ muster node release rack-1 --forget
 prints 'no fault' muster node health rack-1
 refuses 'no quarantined or suspect Node' muster node release rack-1
 refuses 'there is no Node' muster node quarantine rack-9
+
+# A Node on which programs crash at once is always free, and must not get the rest of an array.
+join pair 'nodes: [{count: 2, cpu: "8", memory: 8Gi, gpu: {model: NVIDIA-L4, count: 1}}]'
+FLAGS=(--gpus 1)
+muster run --name cases --array 10 --dry-run -o json -- sh -c 'test $NODE != pair-1 && sleep 2' |
+    jq '.spec.template.spec.containers[0].env += [{name: "NODE", valueFrom: {fieldRef: {fieldPath: "spec.nodeName"}}}]' | muster apply -f -
+refuses failed muster wait cases
+prints '^[3-6]$' kubectl get job cases -o 'jsonpath={.status.failed}'
+prints 'pair-1 +Suspect .*stops using the Node' muster node health

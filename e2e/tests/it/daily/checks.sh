@@ -17,7 +17,7 @@ refuses() {
 }
 
 eventually() {
-    local end=$((SECONDS + 180))
+    local end=$((SECONDS + ${PATIENCE:-180}))
     while ((SECONDS < end)); do
         "$@" 2>/dev/null && return
         sleep 0.3

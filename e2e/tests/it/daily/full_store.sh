@@ -17,7 +17,8 @@ muster run --name loose -- sh -c "$(noise 9 model.bin)"
 fill 9
 prints 'dropped: model.bin .9 MiB' muster wait loose
 refuses 'dropped: model.bin' muster outputs loose
-refuses 'has dropped model.bin' muster model register loose --from job/loose
+refuses 'dropped: model.bin' muster model register loose --from job/loose
+refuses 'has dropped model.bin' muster run --input job/loose:. -- true
 
 # What does not fit is named, and takes no small file along.
 prints 'dropped: large .9 MiB.*quota' muster run --name mixed --output mixed -- sh -c "$(noise 9 large); echo 1 >small"
@@ -55,6 +56,23 @@ muster chaos abort --all
 eventually muster wait cut
 muster outputs cut --to cut
 prints '^final.1$' cat cut/out/w cut/beside
+
+# Nothing leaves a member if a dataset forbids the store's region.
+kubectl apply -f - <<END
+apiVersion: muster.sh/v1alpha1
+kind: Dataset
+metadata: {name: patients}
+spec: {version: v1, size: 1Mi, allowedRegions: [onprem/box], replicas: [{provider: onprem, region: box}]}
+END
+prints 'allowedRegions' muster run --name private --data patients -- sh -c 'echo rows >copy'
+refuses 'has no outputs' muster outputs private
+
+# A member fetches a dataset again after something has changed its copy.
+fill 1
+muster run --data filler -- true
+touch "$HUB_STATE/box/datasets/$TEAM/filler/$(kubectl get dataset filler -o 'jsonpath={.spec.version}')/added-later"
+eventually refuses . ls "$HUB_STATE/box/datasets/$TEAM"/filler/*/added-later
+muster run --data filler -- sh -c 'test -s $MUSTER_DATASET_FILLER/rows'
 
 # The log of a success outlives its member.
 muster run --name quiet -- sh -c 'echo one; echo two'

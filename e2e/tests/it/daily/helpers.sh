@@ -62,6 +62,11 @@ within() {
     muster exec "job/$1" -- sh -c "$2"
 }
 
+# succeeds JOB: waits for its end.
+succeeds() {
+    muster wait "$1" --timeout "${PATIENCE:-180}s" || { echo "failed: wait $1" >&2 && false; }
+}
+
 # interrupt JOB: stops its pods, and lets it start again.
 interrupt() {
     kubectl patch job "$1" --patch '{"spec": {"suspend": true}}'

@@ -46,7 +46,7 @@ prints 'loss.*0.25' muster curves train
 muster run --input trained=job/train:out/final --input all=job/train:. -- \
     sh -c 'grep weights $MUSTER_INPUT_TRAINED/model && test -e $MUSTER_INPUT_ALL/beside -a -e $MUSTER_INPUT_ALL/out/1/done'
 muster model register tiny --from job/train --path out/final
-prints 'accuracy' muster model show tiny
+prints 'accuracy' muster model get tiny
 muster run --model tiny@1 -- sh -c 'grep weights $MUSTER_MODEL_TINY/model && test ! -e $MUSTER_MODEL_TINY/1'
 refuses 'no files at that path' muster model register tiny --from job/train --path out/missing
 muster model register plain --from job/plain --path out/a
@@ -54,7 +54,7 @@ muster outputs train --remove
 refuses 'has no outputs' muster outputs train
 
 # Each index has its own files, and its own checkpoint.
-prints 'lr=2 .* 20' muster run --sweep lr=1,2 --workdir project --checkpoint-dir out --output sweep -- \
+prints '2 +0 +20' muster run --sweep lr=1,2 --workdir project --checkpoint-dir out --output sweep -- \
     sh -c 'echo $lr >out/state; echo "{\"score\": ${lr}0}" >metrics.json'
 prints '^1.2$' cat sweep/*/out/state
 

@@ -1,6 +1,7 @@
 # shellcheck shell=bash disable=SC2016
 # A stop reaches the program behind its shells, and what it saves then is there at the next start.
 
+FLAGS=("${FLAGS[@]/#3s/10s}")
 mkdir project
 # It stands for a trainer, and runs under a name that is no shell's. It needs its worker for the save.
 cat >project/trainer <<'END'
@@ -15,10 +16,10 @@ echo 'cp /bin/busybox "$TMPDIR/busybox-trainer" && exec "$TMPDIR/busybox-trainer
 
 # survives NAME SCRIPT [FLAG]...: the script's job is stopped once, and then finds its save.
 survives() {
-    muster run --name "$1" --workdir project --checkpoint-dir out --grace 20s --detach "${@:3}" -- sh -c "$2"
+    muster run --name "$1" --workdir project --checkpoint-dir out --detach "${@:3}" -- sh -c "$2"
     eventually prints ready muster logs "job/$1"
     interrupt "$1"
-    muster wait "$1" --timeout 3m
+    succeeds "$1"
     prints 'found saved' muster logs "job/$1"
 }
 survives direct 'exec sh launch'
@@ -32,7 +33,7 @@ eventually muster outputs killed --checkpoint
 within killed 'touch go'
 eventually prints ready muster logs job/killed
 interrupt killed
-muster wait killed --timeout 3m
+succeeds killed
 prints 'found out/first$' muster logs job/killed
 prints 'LastSaveDropped.*--checkpoint-marker' muster events job/killed
 
@@ -42,7 +43,7 @@ trainer='ls out/checkpoint-* 2>/dev/null && echo "found $(echo out/*)" && exit; 
 muster run --name marked --workdir project --checkpoint-dir out --detach -- sh -c "$trainer"
 eventually prints ready muster logs job/marked
 interrupt marked
-muster wait marked --timeout 3m
+succeeds marked
 prints 'found out/checkpoint-1$' muster logs job/marked
 
 # A process that ignores the signal has the grace period, and no more.
@@ -58,30 +59,37 @@ rank='step() {
     step 1; until test -e go; do sleep 0.1; done; step 2; until test -e over; do sleep 0.1; done'
 muster run --name gang --nodes 2 --workdir project --checkpoint-dir out --checkpoint-every 1s --checkpoint-settle 1s --detach -- sh -c "$rank"
 has() {
-    rm -rf saved && muster outputs gang --checkpoint --to saved && test "$(cd saved && echo */*)" = "$1"
+    rm -rf saved && muster outputs gang --checkpoint --to saved && (cd saved && prints "^$1\$" echo ./*/*)
 }
 in_rank() {
     muster exec "$(kubectl get pods -l "job-name=gang,batch.kubernetes.io/job-completion-index=$1" -o name)" -- sh -c "$2"
 }
-eventually has 'step-1/shard-0.distcp step-1/shard-1.distcp'
+eventually has './step-1/shard-0.distcp ./step-1/shard-1.distcp'
 in_rank 1 'touch go'
 in_rank 0 'touch go'
-eventually has 'step-2/shard-0.distcp step-2/shard-1.distcp'
+eventually has './step-2/shard-0.distcp ./step-2/shard-1.distcp'
 eventually prints '^out/step-2$' in_rank 1 'echo out/*'
 in_rank 1 'touch out/last-1 over'
 eventually refuses . in_rank 1 true
 in_rank 0 'touch out/last-0 over'
-muster wait gang --timeout 3m
+succeeds gang
 muster outputs gang --to gang
 test -e gang/out/last-0 -a -e gang/out/last-1 -a -e gang/out/step-2/shard-1.distcp
 
+# A job that waits for its source starts from the checkpoint at the end of that wait.
+muster run --name source --workdir project --checkpoint-dir out --checkpoint-settle 1s --detach -- sh -c "echo early >out/w; $IDLE; echo final >out/w"
+eventually muster outputs source --checkpoint
+muster run --name later --workdir project --checkpoint-dir out --after source --resume-from job/source --detach -- grep final out/w
+within source 'touch over'
+succeeds later
+
 # An eviction at the cluster uses no retry.
 if [ -n "${CLUSTER_KUBECONFIG-}" ] && [ "$REGION" = far ]; then
-    muster run --name evicted --workdir project --checkpoint-dir out --grace 20s --detach -- sh -c 'sh launch; echo after'
+    muster run --name evicted --workdir project --checkpoint-dir out --detach -- sh -c 'sh launch; echo after'
     eventually prints ready muster logs job/evicted
     pod=$(kubectl get pods -l job-name=evicted -o 'jsonpath={.items[0].metadata.name}')
     nsenter --target "$KUBELET" --net kubectl --kubeconfig "$CLUSTER_KUBECONFIG" create --raw "/api/v1/namespaces/$TEAM/pods/$pod/eviction" -f - \
         <<<"{\"apiVersion\": \"policy/v1\", \"kind\": \"Eviction\", \"metadata\": {\"name\": \"$pod\"}}"
-    muster wait evicted --timeout 3m
+    succeeds evicted
     prints 'found saved' muster logs job/evicted
 fi

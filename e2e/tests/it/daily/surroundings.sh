@@ -18,7 +18,7 @@ muster run --name moved --workdir project --checkpoint-dir out --checkpoint-mark
     sh -c 'test -e out/1/at && exec test "$(cat out/1/at)" = "$PWD"; mkdir out/1; echo $PWD >out/1/at; echo ready; sleep 600'
 eventually prints ready muster logs job/moved
 interrupt moved
-muster wait moved --timeout 3m
+succeeds moved
 
 # A command gets the variables of the setup script.
 muster run --name entered --setup 'export FROM=setup PATH=/own:$PATH' --detach -- sh -c "echo ready; $IDLE"

@@ -8,12 +8,28 @@ TRAINERS=${TRAINERS:-$(echo {hf_trainer,lightning_fit,distributed,accelerate_fsd
 cp "$CHECKOUT"/e2e/tests/it/daily/trainers/*.py examples/checkpoints
 VARIABLES=(OMP_NUM_THREADS=1 HF_HUB_OFFLINE=1 DS_ACCELERATOR=cpu ACCELERATE_USE_CPU=1)
 STOPS=${STOPS:-3}
-FLAGS+=(--grace 10s)
+FLAGS=("${FLAGS[@]/#3s/10s}")
 for variable in "${VARIABLES[@]}"; do FLAGS+=(-e "$variable"); done
 
 # digest FOLDER: lists the files below `out`, and the hashes of the final and of the best weights.
+# Orbax gives the files in `d` random names.
 digest() {
-    (cd "$1/out" && find . -type f | LC_ALL=C sort && sha256sum final/*.safetensors)
+    (cd "$1/out" && find . -type f ! -path '*/d/*' | LC_ALL=C sort && sha256sum final/*.safetensors)
+}
+
+# oracle FOLDER PROGRAM RANKS IS_GANG: runs all ranks on this machine, in one folder.
+oracle() {
+    local rank ranks=() variables=("${VARIABLES[@]}" "PATH=$TOOLS:/bin")
+    (($4 == 0)) || variables+=(WORLD_SIZE="$3" MUSTER_WORLD_SIZE="$3" LOCAL_RANK=0 LOCAL_WORLD_SIZE=1 MASTER_ADDR=127.0.0.1 MASTER_PORT=29611)
+    cp -r examples/checkpoints "$1"
+    mkdir "$1/out"
+    for ((rank = 0; rank < $3; rank++)); do
+        env -C "$1" "${variables[@]}" RANK="$rank" NODE_RANK="$rank" python "$2.py" >"$1/$rank.log" 2>&1 &
+        ranks+=($!)
+    done
+    for rank in "${ranks[@]}"; do
+        wait "$rank" || { tail -n 40 "$1"/*.log && false; }
+    done
 }
 
 # ticks JOB: prints the number of steps and saves of the job's running first rank.
@@ -34,16 +50,12 @@ for trainer in $TRAINERS; do
     # Lightning needs no launcher.
     [ "$trainer" != lightning_fit:2 ] || launcher=python
 
-    cp -r examples/checkpoints "$name-oracle"
-    local_launcher=(python)
-    [ "${#gang[@]}" = 0 ] || local_launcher=(torchrun --standalone --local-addr 127.0.0.1 --nproc-per-node "$pods")
-    (cd "$name-oracle" && mkdir out && env "${VARIABLES[@]}" "PATH=$TOOLS:/bin" "${local_launcher[@]}" "$program.py" >log 2>&1) ||
-        { tail -n 40 "$name-oracle/log" && false; }
+    oracle "$name-oracle" "$program" "$pods" "${#gang[@]}"
 
     printf '%s paced.py %s.py\necho finished\n' "$launcher" "$program" >examples/checkpoints/paced.sh
     muster run --name "$name" "${gang[@]}" --workdir examples/checkpoints --checkpoint-dir out --detach -- sh paced.sh
     for ((stop = 0; stop < STOPS; stop++)); do
-        moment=$((12 + RANDOM % 30))
+        moment=$((25 + RANDOM % 25))
         echo "$trainer: a stop after $moment ticks"
         eventually has_ticked "$name" "$moment"
         interrupt "$name"

@@ -262,6 +262,7 @@ fn level_of_spec(spec: &Spec) -> u32 {
         Spec::IdlePolicy(_) | Spec::Notifier(_) => GPU_USE,
         Spec::Namespace(spec) if !spec.labels.is_empty() => QUEUES,
         Spec::PriceBook(book) if book.has_details() => PRICE_DETAILS,
+        Spec::BurstPool(pool) if level_of_member(&pool.member) > 0 => level_of_member(&pool.member),
         Spec::BurstPool(pool) if pool.is_autoscaled() => AUTOSCALERS,
         Spec::BurstPool(pool) if pool.power_off_after.0.is_some() => POOL_SAFEGUARDS,
         Spec::BurstPool(pool) if pool.host.0.is_some() || &*pool.module != PROCESS_MODULE => BURST_MODULES,

@@ -323,6 +323,7 @@ fn the_pods_of_a_gang_know_each_other() {
         MUSTER_PEERS=127.0.0.1:20000,127.0.0.1:20001
         MUSTER_RANK=1
         MUSTER_WORLD_SIZE=2
+        NODE_RANK=1
         RANK=1
         WORLD_SIZE=2"#]]
     .assert_eq(&of(2, vec![20_000, 20_001], &json!([])));
@@ -337,6 +338,7 @@ fn the_pods_of_a_gang_know_each_other() {
         MUSTER_MASTER_PORT=20000
         MUSTER_RANK=1
         MUSTER_WORLD_SIZE=300
+        NODE_RANK=1
         RANK=1
         WORLD_SIZE=300"#]]
     .assert_eq(&of(

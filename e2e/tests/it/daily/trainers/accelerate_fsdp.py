@@ -4,7 +4,7 @@ import os
 from pathlib import Path
 
 import torch
-from accelerate import Accelerator, FullyShardedDataParallelPlugin
+from accelerate import Accelerator, FullyShardedDataParallelPlugin, PartialState
 from accelerate.utils import DistributedType, ProjectConfiguration
 from safetensors.torch import save_file
 from torch.distributed.checkpoint.state_dict import StateDictOptions, get_model_state_dict
@@ -15,7 +15,7 @@ SAVE_EVERY = 10
 project = ProjectConfiguration("out", automatic_checkpoint_naming=True, total_limit=2)
 accelerator = Accelerator(cpu=True, project_config=project)
 # accelerate chooses FSDP only for GPUs, although its second version runs on CPUs too.
-accelerator.state.distributed_type = DistributedType.FSDP
+accelerator.state.distributed_type = PartialState().distributed_type = DistributedType.FSDP
 accelerator.state.fsdp_plugin = FullyShardedDataParallelPlugin(fsdp_version=2, state_dict_type="SHARDED_STATE_DICT")
 
 torch.manual_seed(1)

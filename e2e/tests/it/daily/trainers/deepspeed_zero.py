@@ -5,10 +5,13 @@ import shutil
 
 import deepspeed
 import torch
-from safetensors.torch import save_model
+from safetensors.torch import save_file
 
 STEPS = 200
 SAVE_EVERY = 10
+
+# The images have no compiler for it.
+deepspeed.ops.__compatible_ops__["deepspeed_shm_comm"] = False
 
 torch.manual_seed(1)
 layers = torch.nn.Sequential(torch.nn.Linear(8, 16), torch.nn.Tanh(), torch.nn.Linear(16, 1))
@@ -31,4 +34,4 @@ while engine.global_steps < STEPS:
 
 if engine.global_rank == 0:
     os.makedirs("out/final", exist_ok=True)
-    save_model(layers, "out/final/model.safetensors")
+    save_file({name: weights.clone() for name, weights in layers.state_dict().items()}, "out/final/model.safetensors")

@@ -137,7 +137,7 @@ fn a_checkpoint_folder_that_cannot_work_is_refused() {
         ("checkpoint-dir", "/muster/workdir", "of Muster"),
         ("checkpoint-dir", "$MUSTER_OUTPUT/steps", "variables and URLs"),
         ("checkpoint-dir", "s3://bucket/steps", "variables and URLs"),
-        ("checkpoint-marker", "*/done", "must be a file's name"),
+        ("checkpoint-marker", "*/done", "must be a file's path"),
         ("checkpoint-settle", "0s", "checkpoint-settle"),
         ("resume-from", "other/train", "a job of this namespace"),
         ("placement-spec", r#"{"checkpoint": {"interval": "1m", "path": "/a"}}"#, "cannot be combined"),
