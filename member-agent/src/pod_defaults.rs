@@ -49,7 +49,8 @@ impl PodDefaults {
         tags.extend(work.map(|index| (WORK_TAG, format!("{}/{index}", attempt.job_uid()))));
         // W&B drops the steps that a run already has, so a job that starts from zero is better off with a new one.
         let continues = attempt.spec.checkpoint_dir().is_some() || attempt.checkpoint.is_some();
-        let wandb_run = work.filter(|_| continues).map(|index| format!("{}-{index}", attempt.job_uid()));
+        let wandb_run =
+            if continues { work.map(|index| format!("{}-{index}", attempt.job_uid())) } else { None };
         PodDefaults { site, tags, wandb_run, has_hang_timeout: attempt.spec.rules.hang_timeout.is_some() }
     }
 

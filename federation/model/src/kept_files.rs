@@ -7,7 +7,7 @@
 //!  KIND:JOB:JOB_UID:SLOT:POD:files   other changed files       gives way
 //! ```
 //!
-//! They are trees of their own, so that a reader of outputs gets exactly what the program put there.
+//! They are trees of their own, so that a reader of outputs gets only the files in `$MUSTER_OUTPUT`.
 
 use std::sync::Arc;
 
@@ -27,9 +27,9 @@ pub struct Keep {
 /// A tree that a pod has left beside its outputs.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ExtraFiles {
-    /// The pod.
+    /// The pod that wrote the files.
     pub output: Output,
-    /// The content.
+    /// Which of the pod's files the tree has.
     pub part: ExtraPart,
 }
 
@@ -56,7 +56,7 @@ pub struct FinalPlace {
 /// The right of a member to store the outputs that it kept for a job that is now deleted. Its tree has no files.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AwaitedOutputs {
-    /// The job.
+    /// The deleted job.
     pub job: Key,
     /// The job's uid.
     pub job_uid: Uid,

@@ -59,7 +59,7 @@ pub struct NodeRecord {
 /// The crashes of one job's pods on one Node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct JobCrashes {
-    /// The job.
+    /// The job whose pods have crashed.
     pub job: Uid,
     /// The number of crashes.
     pub count: u32,

@@ -16,7 +16,7 @@ impl Surroundings {
     pub const WORKDIR: &str = "workdir";
     /// The name of the folder for outputs.
     pub const OUTPUT: &str = "output";
-    /// The name of the home of a user who has no writable one.
+    /// The name of the spare home, which is used if `$HOME` is not writable.
     pub const HOME: &str = "home";
     /// The name of the folder for temporary files.
     pub const TEMPORARY: &str = "tmp";

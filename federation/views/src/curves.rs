@@ -115,7 +115,9 @@ fn stored(state: &State, job: &Key, uid: Uid) -> Vec<Origin> {
         let Some(output) = tree.purpose.pod().filter(|output| output.job_uid == uid) else { continue };
         let (_, roots) = pods.entry((&output.slot, output.order())).or_insert((output, Vec::new()));
         let is_log = matches!(&tree.purpose, TreePurpose::Extra(extra) if extra.part == ExtraPart::Log);
-        roots.extend(tree.root.filter(|_| !is_log));
+        if !is_log {
+            roots.extend(tree.root);
+        }
     }
     let origins = pods.into_values().map(|(output, roots)| {
         let pod = PodCurves {

@@ -2,7 +2,7 @@
 //!
 //! On a shared disk, the first rank removes an old save with the shards of all ranks, and renames a temporary folder
 //! with all of them. Here it reaches only its own copy. Looks are minutes apart, so a folder may come and go unseen,
-//! and names must then tell what has happened.
+//! and the change is then inferred from the names of the folders.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -81,7 +81,7 @@ fn seen_change(folder: &Path, pod: &Disk<'_>, other: &Disk<'_>) -> Option<Change
     }
 }
 
-/// Returns what the first rank must have done to a folder that it lacks.
+/// Infers the rename or deletion of a folder that the first rank lacks.
 fn unseen_change(folder: &Path, pod: &Disk<'_>, first: &Disk<'_>) -> Option<Change> {
     let beside: BTreeSet<&Path> =
         first.now.folders().filter(|other| other.parent() == folder.parent()).collect();
@@ -100,7 +100,9 @@ fn unseen_change(folder: &Path, pod: &Disk<'_>, first: &Disk<'_>) -> Option<Chan
         .iter()
         .find(|other| own_name(other) == own_name(&lasting))
         .or(beside.iter().find(has_same_step));
-    if let Some(new) = renamed.filter(|_| lasting != folder) {
+    if let Some(new) = renamed
+        && lasting != folder
+    {
         return Some(Change::Rename { from: folder.to_owned(), to: new.to_path_buf() });
     }
     // The first rank has removed a save if it has a later one that both have written.

@@ -49,7 +49,7 @@ impl Folders {
         Folders { slot, sources: BTreeMap::new(), before: BTreeMap::new() }
     }
 
-    /// Lists the folders, after repeating in each what one rank has renamed or removed. `are_done` says that no program
+    /// Lists the folders, after repeating one rank's renames and deletions in the others. `are_done` says that no program
     /// is within a save.
     pub async fn list(&mut self, roster: &Roster, are_done: bool) -> Result<Listings, Error> {
         let mut pods = self.list_all(roster).await?;

@@ -1,4 +1,4 @@
-//! The ways in which common trainers lay out their saves, and what a name says about a file. Pure.
+//! The table of the common trainers' saves, and rules that classify files by their names. Pure.
 //!
 //! In a pattern, `*` stands for any text and `#` for a number.
 
@@ -99,7 +99,7 @@ pub(super) fn numbers(path: &Path) -> Vec<u128> {
     own_name(path).split(|c: char| !c.is_ascii_digit()).filter_map(|digits| digits.parse().ok()).collect()
 }
 
-/// Returns what the names of successive saves have in common, such as `run/step-#`.
+/// Returns the pattern that successive saves share, such as `run/step-#`.
 pub(super) fn series(path: &Path) -> std::path::PathBuf {
     let mut name = String::new();
     for character in own_name(path).chars() {

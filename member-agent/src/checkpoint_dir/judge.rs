@@ -1,4 +1,4 @@
-//! Decides which parts of a checkpoint folder are likely whole, and so what the next checkpoint holds. Pure.
+//! Decides which parts of a checkpoint folder are likely whole. They make the next checkpoint. Pure.
 //!
 //! A part that is not whole holds back no other. The checkpoint gets its last stored version, if there is one.
 
@@ -14,7 +14,7 @@ use super::merge::{Contents, Held};
 use super::parts::{Kind, Part, divide, join};
 use super::saves::{self, Standing, follows};
 
-/// What is known about the programs at a look.
+/// The state of the programs at a look.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Evidence {
     /// They ran at this time.
@@ -336,11 +336,14 @@ impl<'a> Verdicts<'a> {
 
     /// A rank may write its last file after another one has written the marker.
     fn has_usual_size(&self, part: &Part) -> bool {
-        let usual = self.judge.sizes.get(&series(&part.name)).filter(|_| matches!(part.kind, Kind::Save(_)));
-        self.judge.marker.is_some() || usual.is_none_or(|usual| part.files().count() >= *usual)
+        if self.judge.marker.is_some() || !matches!(part.kind, Kind::Save(_)) {
+            return true;
+        }
+        let usual = self.judge.sizes.get(&series(&part.name));
+        usual.is_none_or(|usual| part.files().count() >= *usual)
     }
 
-    /// Whether a part has what may be the beginning of a format's first save. A launcher handles the signal, and may
+    /// Whether a part may contain the beginning of a format's first save. A launcher handles the signal, and may
     /// have ended a trainer that does not.
     fn has_doubtful_save(&self, part: &Part) -> bool {
         if part.kind != Kind::Plain {

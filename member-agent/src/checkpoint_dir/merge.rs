@@ -32,7 +32,7 @@ pub(super) struct Held {
     pub glimpse: Glimpse,
 }
 
-/// What the name and a little of the content show about a file.
+/// Facts about a file, from its name and a little of its content.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Glimpse {
     /// Whether it only grows, so that any beginning of it is of use.

@@ -91,7 +91,7 @@ fn named_save(held: &Held, saves: &Saves) -> Option<PathBuf> {
     beside.find(is_named).cloned()
 }
 
-/// Counts a save as unfinished if it lacks what the others of its series have: a marker of each of its subfolders, or
+/// Counts a save as unfinished if it is smaller than the others of its series: it lacks the marker of a subfolder, or
 /// the files of some pod.
 fn demote_smaller_saves(parts: &mut [Part]) {
     let mut fewest_markers = BTreeMap::<PathBuf, Vec<usize>>::new();

@@ -48,7 +48,7 @@ impl Writer {
         self.has_exited() && (self.is_orderly || self.is_clean() != Some(false))
     }
 
-    /// Returns what the ends of programs say about their last save, once that is known.
+    /// Classifies the end of these programs. Returns `None` while an exit code is unknown.
     pub fn evidence<'a>(pods: impl IntoIterator<Item = &'a Writer>) -> Option<Evidence> {
         let mut evidence = Some(Evidence::CleanExit);
         for pod in pods {

@@ -90,7 +90,9 @@ impl Uploader {
         let began = Instant::now();
         let are_done = roster.values().all(Writer::may_be_orderly);
         let Listings { pods, incomplete } = self.folders.list(roster, are_done).await?;
-        if let Some((first, _)) = pods.first().filter(|_| self.root.is_none()) {
+        if self.root.is_none()
+            && let Some((first, _)) = pods.first()
+        {
             self.root = restored_root(&self.slot.shared.folder_of(first.pod));
             self.judge.remember(Contents::clone(&first.restored));
         }

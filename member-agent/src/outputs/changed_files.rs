@@ -36,7 +36,7 @@ impl Upload {
         found.inspect_err(|error| self.tell_dropped("the changed files", &error.to_string())).ok()
     }
 
-    /// Stores what was found.
+    /// Stores the changed files. `changes` is `None` if the folder could not be listed.
     pub(super) async fn store_changes(&self, changes: Option<Changes>, keeper: &Keeper) {
         let Some(wish) = &self.wish else { return };
         let changes = match wish.keep.patterns.is_empty() {

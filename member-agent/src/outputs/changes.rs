@@ -1,4 +1,4 @@
-//! Finds what a program has written in its working folder (decision 0139).
+//! Finds the new and changed files in a pod's working folder (decision 0139).
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -65,14 +65,12 @@ impl Readers {
             let (sender, questions) = mpsc::channel(1);
             let spec = &view.attempt.spec;
             let is_first = !spec.shares_checkpoints() || view.pod.index.unwrap_or(0) == 0;
+            let checkpoint_path = spec.checkpoint_dir().and_then(|dir| result_path(&dir.path).ok());
             let reader = Reader {
                 backend: backend.clone(),
                 pod: backend_id(view.attempt.uid, view.id, view.pod.index),
                 slot: spec.output_slot(&view.attempt.job.name, view.pod.index, &view.name()),
-                checkpoint_path: spec
-                    .checkpoint_dir()
-                    .filter(|_| is_first)
-                    .and_then(|dir| result_path(&dir.path).ok()),
+                checkpoint_path: if is_first { checkpoint_path } else { None },
                 wish: Wish::of(view.attempt, cache).filter(|wish| wish.keep.has_files),
                 sources: None,
                 others: BTreeMap::new(),
@@ -143,7 +141,7 @@ impl Reader {
             for listed in source.scalar_files().await? {
                 let name = source.path.join(&listed.entry.name);
                 let is_free = name.iter().next().is_some_and(|first| !taken.contains(first));
-                if let Some(file) = live_file(&listed, &name).filter(|_| is_free) {
+                if is_free && let Some(file) = live_file(&listed, &name) {
                     self.others.insert(file.name.clone(), (position, listed.entry.name));
                     files.push(file);
                 }

@@ -60,7 +60,7 @@ impl Stopping {
         self.has_seen_sigkill |= is_killed;
     }
 
-    /// Whether every program could finish what it was writing: each handled SIGTERM, and none got SIGKILL.
+    /// Whether every program could finish its save: each handled SIGTERM, and none got SIGKILL.
     pub(crate) fn is_orderly(&self) -> bool {
         !self.has_seen_sigkill && !self.order.has_killed()
     }

@@ -1,4 +1,4 @@
-//! Tells from a command line what a process does for its pod.
+//! Classifies a process by its command line: shell, launcher, log filter, bystander or program.
 
 /// Shells pass no signal on to their commands.
 const SHELLS: [&str; 11] =

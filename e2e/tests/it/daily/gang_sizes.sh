@@ -35,6 +35,6 @@ eventually prints 'Checkpoint: +[^n ]' muster why train
 muster chaos gpu-failure rack --node rack-1 --for 5m
 muster wait train
 muster outputs train --to result
-prints '^3.3$' cat result/*/first
+prints '^3.3$' cat result/[0-9]/first
 kubectl get job train
 muster why train

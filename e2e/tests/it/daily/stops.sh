@@ -28,7 +28,7 @@ survives trapping 'trap "echo trapped" TERM; sh launch & wait; wait' --setup 'ex
 
 # A killed program leaves only what is marked, and the user learns why.
 killed='test -e out/first && echo "found $(echo out/*)" && exit; touch out/first; until test -e go; do sleep 0.1; done'
-muster run --name killed --workdir project --checkpoint-dir out --checkpoint-settle 1s --detach -- sh -c "$killed; touch out/half; echo ready; sleep 600"
+muster run --name killed --workdir project --checkpoint-dir out --checkpoint-settle 1s --detach -- sh -c "$killed; touch out/half; echo ready; while :; do sleep 1; done"
 eventually muster outputs killed --checkpoint
 within killed 'touch go'
 eventually prints ready muster logs job/killed

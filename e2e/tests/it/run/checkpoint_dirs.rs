@@ -90,12 +90,16 @@ async fn a_gang_moves_in_the_middle_of_a_save_and_resumes_from_the_last_whole_on
 }
 
 #[tokio::test]
-async fn a_save_after_the_signal_counts_only_with_exit_code_0() {
+async fn a_save_after_the_signal_counts_unless_the_program_is_killed() {
     let site = Site::new("{}");
-    for (name, code, found) in [("clean", 0, "late\n"), ("failed", 143, "early\n")] {
+    for (name, end, found) in [
+        ("clean", "exit 0", "late\n"),
+        ("failed", "exit 143", "late\n"),
+        ("killed", "kill -KILL $$", "early\n"),
+    ] {
         let script = format!(
             "if test -e out/state; then cat out/state > $HERE/{name}; exit; fi
-            trap 'echo late > out/state; exit {code}' TERM; echo early > out/state; set +e; await never"
+            trap 'echo late > out/state; {end}' TERM; echo early > out/state; set +e; await never"
         );
         site.run(name, &format!("-d {QUICK} --grace 60s"), &script, 0).await;
         site.wait_for_stored(name, "state").await;
@@ -139,7 +143,7 @@ async fn a_job_waits_for_a_store_that_is_down() {
 }
 
 #[tokio::test]
-async fn older_checkpoints_give_way_and_the_last_only_to_the_outputs() {
+async fn older_checkpoints_give_way_and_the_final_one_waits_for_room() {
     let site = Site::new(r#"{"namespaceMib": 5}"#);
     let script = "save() { head -c $2 /dev/urandom > next; rm -f out/*; mv next out/$1; await after-$1; }
         save a 2000000; save b 2000000; save c 2000000; save d 4000000
@@ -152,8 +156,10 @@ async fn older_checkpoints_give_way_and_the_last_only_to_the_outputs() {
     site.wait_for_why("full", "exceed the namespace's quota").await;
     site.wait_for_stored("full", "c").await;
     site.create("after-d");
-    let waited = site.muster("wait full", 0).await;
-    assert!(waited.err.contains("the final checkpoint was not stored"), "{}", waited.err);
+    let waited = site.muster("wait full", 1).await;
+    assert!(waited.err.contains("the final checkpoint of pod"), "{}", waited.err);
+    site.muster("outputs full --remove", 0).await;
+    site.wait_for_stored("full", "d").await;
 }
 
 #[tokio::test]

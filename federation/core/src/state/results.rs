@@ -55,7 +55,10 @@ impl State {
 
 fn checkpoint_layer(tree: &Tree, uid: Uid, path: &Path) -> Option<ResultLayer> {
     let TreePurpose::Checkpoint(checkpoint) = &tree.purpose else { return None };
-    let place = checkpoint.final_place.as_ref().filter(|_| checkpoint.writer.job_uid == uid)?;
+    if checkpoint.writer.job_uid != uid {
+        return None;
+    }
+    let place = checkpoint.final_place.as_ref()?;
     let folder = Path::new(&*place.path);
     let from = path.strip_prefix(folder).ok();
     let to = folder.strip_prefix(path).ok();
@@ -75,7 +78,8 @@ fn pod_layers(trees: &[(&Tree, &Output)], path: &Path) -> Result<Vec<ResultLayer
             .iter()
             .find(|(tree, _)| matches!(&tree.purpose, TreePurpose::Extra(extra) if extra.part == part))
     };
-    let (named, files) = (of_part(ExtraPart::Named), of_part(ExtraPart::Files));
+    let named = of_part(ExtraPart::Named);
+    let files = of_part(ExtraPart::Files);
     let dropped = match files {
         Some((_, pod)) => Some(&pod.details.left_out),
         None => trees.iter().find_map(|(_, pod)| pod.details.changed.as_ref()),

@@ -1,4 +1,4 @@
-//! Completes every pod that Muster writes for a user, so that its program finds what it would on a machine of its own
+//! Completes every pod that Muster writes for a user, so that its program finds the surroundings of an ordinary machine
 //! (decision 0138).
 
 use muster_model::Surroundings;

@@ -176,9 +176,9 @@ impl Inner {
         let mut choices = Vec::from_iter(
             keepers.iter().map(|keeper| (if has_wrapper { &wrapped } else { copies }, *keeper)),
         );
-        choices.extend(
-            keepers.last().filter(|_| has_wrapper && copies.is_empty()).map(|keeper| (copies, *keeper)),
-        );
+        if has_wrapper && copies.is_empty() {
+            choices.extend(keepers.last().map(|keeper| (copies, *keeper)));
+        }
         for (copies, keeper) in choices {
             let mut manifest = self.manifest(pod, fence, copies, keeper)?;
             request_storage(&mut manifest, bytes);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 
 use muster_model::Surroundings;
+use nix::unistd::{AccessFlags, access};
 use serde_json::{Value, json};
 
 use super::hosts::mount_everywhere;
@@ -47,7 +48,7 @@ pub(super) fn name_own_user(
     variables.extend(["USER", "LOGNAME"].map(|variable| (variable.to_owned(), name.clone())));
 }
 
-/// Adds what the agent's own user lacks, as a service's user may.
+/// Adds `USER` and `HOME` if the agent has no usable ones, as is common for a system service.
 pub(super) fn complete_agents_user(variables: &mut BTreeMap<String, String>, layout: &Layout) {
     let Some(home) = layout.home() else { return };
     let added =
@@ -63,7 +64,10 @@ pub(super) fn complete_agents_user(variables: &mut BTreeMap<String, String>, lay
 pub(super) fn give_temporary(spec: &mut ShimSpec, layout: &Layout) {
     let folder = layout.temporary().map(|real| layout.shown(&real)).unwrap_or_else(|| {
         let unguessable = RandomState::new().hash_one(layout.pod());
-        let folder = std::env::temp_dir().join(format!("muster-{unguessable:016x}"));
+        let machines = std::env::temp_dir();
+        let is_usable = access(&machines, AccessFlags::W_OK).is_ok();
+        let folder = if is_usable { machines.as_path() } else { layout.pod() }
+            .join(format!("muster-{unguessable:016x}"));
         spec.temporary.insert(folder).clone()
     });
     for container in &mut spec.containers {

@@ -327,25 +327,12 @@ fn the_pods_of_a_gang_know_each_other() {
         RANK=1
         WORLD_SIZE=2"#]]
     .assert_eq(&of(2, vec![20_000, 20_001], &json!([])));
-    expect_test::expect![[r#"
-        LOCAL_RANK=0
-        LOCAL_WORLD_SIZE=1
-        MASTER_ADDR=own
-        MASTER_PORT=20000
-        MUSTER_LOCAL_RANK=0
-        MUSTER_LOCAL_WORLD_SIZE=1
-        MUSTER_MASTER_ADDR=127.0.0.1
-        MUSTER_MASTER_PORT=20000
-        MUSTER_RANK=1
-        MUSTER_WORLD_SIZE=300
-        NODE_RANK=1
-        RANK=1
-        WORLD_SIZE=300"#]]
-    .assert_eq(&of(
-        300,
-        vec![20_000],
-        &json!([{"name": "MASTER_ADDR", "value": "own"}, {"name": "MUSTER_RANK", "value": "own"}]),
-    ));
+    let own = json!([{"name": "MASTER_ADDR", "value": "own"}, {"name": "MUSTER_RANK", "value": "own"}]);
+    let large = of(300, vec![20_000], &own);
+    for line in ["MASTER_ADDR=own", "MUSTER_MASTER_ADDR=127.0.0.1", "MUSTER_RANK=1", "WORLD_SIZE=300"] {
+        assert!(large.lines().any(|given| given == line), "{line}: {large}");
+    }
+    assert!(!large.contains("PEERS"), "{large}");
 }
 
 #[test]

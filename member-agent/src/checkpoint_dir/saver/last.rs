@@ -1,4 +1,4 @@
-//! The checkpoint after a slot's programs have exited: the final one after a success, and otherwise what is whole.
+//! The checkpoint after a slot's programs have exited: the final one after a success, and otherwise the complete saves.
 
 use std::time::Duration;
 
@@ -120,7 +120,7 @@ impl Saver {
         (look.everything(), self.uploader.request(look, &choice, Evidence::Finished))
     }
 
-    /// Stores what is whole after a stop or a failure.
+    /// Stores the complete saves after a stop or a failure.
     async fn store_last(&mut self, pods: &Roster) -> Result<Option<Undecided>, Failure> {
         let look = self.uploader.look(pods).await?;
         let known = Writer::evidence(pods.values());

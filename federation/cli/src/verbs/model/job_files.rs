@@ -90,6 +90,8 @@ pub(super) async fn best(
     let slot = index.to_string();
     outputs.items.retain(|item| item.slot == slot);
     outputs.kept.extras.retain(|item| item.slot == slot);
+    let pods = Vec::from_iter(outputs.items.iter().chain(&outputs.kept.extras).map(|item| item.pod.clone()));
+    outputs.kept.dropped.retain(|pod, _| pods.contains(pod));
     outputs.print_warnings(api, &job, &object).await;
     let value = serde_json::json!(value).to_string();
     let label = harmless(&Indexes::of(&object).label(*index));
@@ -136,12 +138,9 @@ fn choose(outputs: &Outputs, index: Option<&str>, path: Option<&str>) -> Result<
         Some(only) => only,
     };
     let mut metrics_in = Vec::new();
+    let folder = Path::new(if path == "." { "" } else { &path });
     for piece in kept.pieces(Some(slot)) {
-        let within = if path == "." {
-            Some(Path::new("")).filter(|_| piece.path.as_os_str().is_empty())
-        } else {
-            Path::new(&path).strip_prefix(&piece.path).ok()
-        };
+        let within = folder.strip_prefix(&piece.path).ok();
         metrics_in.extend(within.map(|folder| (piece.tree.name.clone(), folder.to_owned())));
     }
     Ok(ModelFiles { tree: tree.to_owned(), path: Some(path), metrics_in })

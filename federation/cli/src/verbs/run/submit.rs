@@ -24,7 +24,7 @@ pub struct Submission {
 }
 
 impl JobArgs {
-    /// Builds the Job, and reads the values of its Secret. `keep` says what a job without `--keep` keeps.
+    /// Builds the Job, and reads the values of its Secret. `keep` is the default of `--keep`.
     pub fn submission(&self, facts: &HubFacts, keep: &str) -> Result<Submission, Failure> {
         let mut manifest = self.manifest(facts)?;
         manifest["metadata"]["annotations"][JobFiles::FLAGS_ANNOTATION] = json!("true");

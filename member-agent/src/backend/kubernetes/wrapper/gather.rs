@@ -1,4 +1,4 @@
-//! Moves what a program has written in its image's folder to the volume for files. No other container can read that
+//! Moves the changed files of an image's working folder to the volume for files. No other container can read that
 //! folder, and it goes with its container.
 
 use std::fs::{self, File};

@@ -7,7 +7,7 @@
 //!
 //! A kubelet signals only a container's first process, and kills all others when that one ends. The wrapper does what
 //! the shim does on a machine. It is a copy of `muster` with its C library, so it needs nothing of the image.
-//! `template` puts it before the command, `program` is what it does, and `gather` saves files from the image's folders.
+//! `template` puts it before the command, `program` runs in the container, and `gather` saves files from the image's folders.
 
 mod gather;
 mod program;

@@ -106,7 +106,10 @@ impl Family {
                 self.take(Signal::try_from(arrived.ssi_signo.cast_signed())?, arrived.ssi_code);
             }
             let has_children = self.reap();
-            if let Some(status) = self.status.filter(|_| self.stopping.is_none() || !has_children) {
+            let must_linger = self.stopping.is_some() && has_children;
+            if let Some(status) = self.status
+                && !must_linger
+            {
                 return Ok(status);
             }
             let now_ms = self.now_ms();
@@ -159,7 +162,7 @@ fn prepared(words: &[String]) -> anyhow::Result<Command> {
     Ok(command)
 }
 
-/// Returns the name and the home of a user whom the image does not know, and a folder for temporary files.
+/// Returns `USER`, `HOME` and `TMPDIR`, where the image gives the program no usable ones.
 fn own_variables() -> Vec<(&'static str, OsString)> {
     let home = path_of(Surroundings::HOME);
     let mut variables = muster_container::user_variables(|name| std::env::var_os(name), Path::new(&home));

@@ -30,7 +30,7 @@ const OPEN_FILES: u64 = 1 << 20;
 const FULL_CACHE: &str = "the namespace's cache is full, so this pod has an empty one; it is emptied when its pods have ended, and \
                           teamCache.size in the member's entry sets its size";
 
-/// What a pod runs in.
+/// The place of a pod's processes.
 pub(super) enum Host {
     /// This machine itself.
     Machine,
@@ -118,7 +118,7 @@ impl ProcessBackend {
         images: Option<&InImages<'_>>,
         inherited: &BTreeMap<String, String>,
     ) -> Result<PodPlan, BackendError> {
-        let surroundings = layout.mounted().filter(|_| images.is_none() && !self.is_staging);
+        let surroundings = if images.is_none() && !self.is_staging { layout.mounted() } else { None };
         let machine = Machine {
             inherited,
             work: &layout.shown(&layout.work()),
@@ -146,7 +146,7 @@ impl ProcessBackend {
         let mut folder = shared.unwrap_or_default().unwrap_or_else(|| layout.scratch().join("cache"));
         std::fs::create_dir_all(&folder).map_err(system("make the pod's cache"))?;
         if let Some((images, pulled)) = self.images.as_ref().zip(pulled) {
-            // A team's images have different users, who cannot write in each other's folders.
+            // A team's images have different users, and one cannot write in another's folders.
             folder.extend(images.cache_of_user(pod, pulled));
             open_cache(&folder).map_err(system("open the pod's cache"))?;
         }

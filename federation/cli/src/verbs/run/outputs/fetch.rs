@@ -34,9 +34,10 @@ impl Outputs {
         }
         if self.is_single {
             parcels.entry(String::new()).or_default().pieces = self.kept.pieces(None);
-        }
-        for slot in self.kept.slots().into_iter().filter(|_| !self.is_single) {
-            parcels.entry(self.folder_of(slot)?).or_default().pieces = self.kept.pieces(Some(slot));
+        } else {
+            for slot in self.kept.slots() {
+                parcels.entry(self.folder_of(slot)?).or_default().pieces = self.kept.pieces(Some(slot));
+            }
         }
         let logs =
             self.kept.extras.iter().filter(|item| item.part == Some(PodPart::Log) && self.kept.has_files());
@@ -46,7 +47,9 @@ impl Outputs {
         }
         Box::pin(self.download_all(&parcels, folder)).await?;
         let fetched = parcels.values().filter_map(|parcel| parcel.outputs);
-        if let Some(warning) = unsuccessful_warning(fetched).filter(|_| !self.stops_own_pods) {
+        if !self.stops_own_pods
+            && let Some(warning) = unsuccessful_warning(fetched)
+        {
             warn(&warning);
         }
         Ok(())

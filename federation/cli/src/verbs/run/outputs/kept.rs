@@ -21,6 +21,8 @@ pub struct Kept {
     /// Those of earlier pods, and of earlier jobs with the name.
     pub earlier: Vec<PodOutput>,
     pub checkpoints: Vec<CheckpointItem>,
+    /// A phrase on the dropped files of each pod that counts.
+    pub dropped: BTreeMap<String, String>,
 }
 
 /// A stored tree, and its place within a working folder.
@@ -52,9 +54,10 @@ impl Kept {
             let best = counting.get(&slot_of(item)).map(|(_, epoch, serial)| (*epoch, *serial));
             Some(&item.job_uid) == uid.as_ref() && best == Some((item.epoch, item.serial))
         };
+        let dropped = dropped(extras.iter().chain(outputs).filter(|item| counts(item)));
         let (mut extras, earlier): (Vec<PodOutput>, Vec<PodOutput>) = extras.into_iter().partition(counts);
         extras.sort_by_cached_key(|item| (item.slot.len(), item.slot.clone(), item.part));
-        Kept { extras, earlier, checkpoints }
+        Kept { extras, earlier, checkpoints, dropped }
     }
 
     /// Whether there is more than logs.
@@ -96,21 +99,17 @@ impl Kept {
         let mut of_slot = self.extras.iter().filter(|extra| is_single || extra.slot == item.slot);
         self.has_files() && of_slot.any(|extra| extra.exit_code == Some(0) && order(extra) > order(item))
     }
+}
 
-    /// Returns the pods that count whose changed files are not all in the store, each with a phrase on those files.
-    pub fn dropped<'a>(&'a self, outputs: &'a [PodOutput]) -> BTreeMap<&'a str, &'a str> {
-        let is_replaced = |item: &&PodOutput| {
-            self.extras.iter().any(|extra| extra.slot == item.slot && extra.pod != item.pod)
-        };
-        let all = self.extras.iter().chain(outputs.iter().filter(|item| !is_replaced(item)));
-        let mut dropped: BTreeMap<&str, &str> =
-            all.filter_map(|item| Some((&*item.pod, item.changed.as_deref()?))).collect();
-        for item in self.extras.iter().filter(|item| item.part == Some(PodPart::Files)) {
-            dropped.insert(&item.pod, item.left_out.as_deref().unwrap_or_default());
-        }
-        dropped.retain(|_, phrase| !phrase.is_empty());
-        dropped
+/// Returns a phrase for each pod whose changed files are not all among these trees.
+fn dropped<'a>(trees: impl Iterator<Item = &'a PodOutput> + Clone) -> BTreeMap<String, String> {
+    let mut phrases =
+        BTreeMap::from_iter(trees.clone().filter_map(|item| Some((item.pod.clone(), item.changed.clone()?))));
+    for item in trees.filter(|item| item.part == Some(PodPart::Files)) {
+        phrases.insert(item.pod.clone(), item.left_out.clone().unwrap_or_default());
     }
+    phrases.retain(|_, phrase| !phrase.is_empty());
+    phrases
 }
 
 pub fn has_files(item: &PodOutput) -> bool {

@@ -21,7 +21,7 @@ impl Outputs {
     pub async fn print_warnings(&self, api: &Api, name: &JobName, job: &Value) -> bool {
         // The files of a running job may be on their way.
         let has_ended = job.is_null() || outcome(job).is_some();
-        let dropped = if has_ended { self.kept.dropped(&self.items) } else { BTreeMap::new() };
+        let dropped = if has_ended { self.kept.dropped.clone() } else { BTreeMap::new() };
         print(api, name, job, &Vec::from_iter(self.all()), dropped).await
     }
 }
@@ -38,7 +38,7 @@ async fn print(
     name: &JobName,
     job: &Value,
     stored: &[&PodOutput],
-    mut dropped: BTreeMap<&str, &str>,
+    mut dropped: BTreeMap<String, String>,
 ) -> bool {
     let uid = job["metadata"]["uid"].as_str();
     let selector = match uid {

@@ -53,7 +53,8 @@ pub fn stored(
     origin: &CheckpointOrigin,
 ) -> Result<StoredCheckpoint, Status> {
     let began = now().max(call.state.time());
-    let place = origin.final_place.as_ref().filter(|_| call.state.feature_level() >= level::KEPT_FILES);
+    let has_level = call.state.feature_level() >= level::KEPT_FILES;
+    let place = if has_level { origin.final_place.as_ref() } else { None };
     // Apply checks that the member may still store a final checkpoint.
     let writer = match place.and(origin.job_uid.as_ref()) {
         Some(uid) => named_writer(

@@ -88,7 +88,9 @@ async fn output(call: &StoreCall<'_>, member: &MemberName, origin: &OutputOrigin
         inputs: Added::default(),
         details: Added::default(),
     };
-    if let Some(object) = object.filter(|_| call.state.feature_level() >= level::MODELS) {
+    if let Some(object) = object
+        && call.state.feature_level() >= level::MODELS
+    {
         output.inputs = Added(inputs(&call.state, object, &output));
     }
     if call.state.feature_level() >= level::KEPT_OUTPUTS {
