@@ -61,7 +61,7 @@ pub fn import_environment(cluster: &super::Handle, environment: &Path) -> io::Re
     run(Command::new("tar")
         .arg("-rf")
         .arg(archive.path())
-        .args(["--exclude=include", "--exclude=*.a"])
+        .args(["--exclude=include", "--exclude=*.a", "--exclude=_src/testing"])
         .arg(environment))?;
     // The environment has all libraries but the C library.
     let named = run(Command::new("ldd").arg(environment.join("lib/libtorch_cpu.so")).args(

@@ -7,8 +7,8 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use muster_files::Content;
 use muster_files::live::Change;
+use muster_files::{Content, Entry};
 
 use super::formats::{is_step, lasting_name, numbers, own_name, series};
 use super::merge::Contents;
@@ -42,6 +42,8 @@ pub(super) fn find(pods: &[Disk<'_>], is_done: impl Fn(&Disk<'_>, &Path) -> bool
             let mut change = lacking.filter_map(|other| seen_change(folder, pod, other)).next();
             if change.is_none() && !pods[0].now.has_name(folder) {
                 change = unseen_change(folder, pod, &pods[0]);
+                // The pod may have begun a new save just after the first rank was listed.
+                change.take_if(|change| matches!(change, Change::Remove(_)) && !is_done(pod, folder));
             }
             match change {
                 // A name that is used again may belong to a save that the first rank has yet to begin.
@@ -106,10 +108,13 @@ fn unseen_change(folder: &Path, pod: &Disk<'_>, first: &Disk<'_>) -> Option<Chan
         return Some(Change::Rename { from: folder.to_owned(), to: new.to_path_buf() });
     }
     // The first rank has removed a save if it has a later one that both have written.
-    let is_later = |other: &Path| series(other) == series(&lasting) && numbers(other) > numbers(&lasting);
+    // Names do not tell, because they may begin with a loss.
+    let written = |save: &Path| {
+        pod.now.within(save).filter(|entry| entry.content != Content::Folder).map(Entry::modified).max()
+    };
     let has_later = |own: &Path| {
         let name = own.with_file_name(lasting_name(own).unwrap_or(own_name(own)));
-        is_later(&name) && beside.contains(&*name)
+        series(&name) == series(&lasting) && written(own) > written(folder) && beside.contains(&*name)
     };
     (is_step(&lasting) && pod.now.folders().any(has_later)).then(|| Change::Remove(folder.to_owned()))
 }

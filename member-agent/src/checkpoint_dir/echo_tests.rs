@@ -26,9 +26,13 @@ fn a_removed_save_goes_from_all_pods() {
     check(&[
         ["step-1/a@1 | step-1/b@1", " | step-1/b@1", "1: rm step-1"],
         ["step-1/a@1 | step-1/b@1", "step-1/a@1 | ", "0: rm step-1"],
-        [" | ", "step-3/a@3 | step-1/b@1 step-2/b@2 step-3/b@3", "1: rm step-1, 1: rm step-2"],
         [
-            " | ",
+            " | step-1/b@1 step-2/b@2",
+            "step-3/a@3 | step-1/b@1 step-2/b@2 step-3/b@3",
+            "1: rm step-1, 1: rm step-2",
+        ],
+        [
+            " | 1.orbax-checkpoint-tmp/b@1",
             "2/a@2 | 1.orbax-checkpoint-tmp/b@1 2.orbax-checkpoint-tmp/b@2",
             "1: rm 1.orbax-checkpoint-tmp, 1: mv 2.orbax-checkpoint-tmp 2",
         ],
@@ -44,6 +48,7 @@ fn what_only_one_rank_writes_stays() {
         ["cache/a@1 | cache/b@1", " | cache/b@1", ""],
         ["step-1/a@1 | step-1/b@1", " | step-1/b@2", ""],
         [" | ", "final/a@1 | tmp/b@1", ""],
+        [" | loss=1-step=2/b@2", "loss=2-step=1/a@1 | loss=1-step=2/b@2 loss=2-step=1/b@1", ""],
     ]);
 }
 

@@ -20,6 +20,7 @@ use crate::file_tree::blocking;
 
 /// The pods whose folders are listed at a time.
 const LISTS_MAX: usize = 32;
+const ROUNDS_MAX: usize = 3;
 
 /// The open folders of one slot.
 pub(super) struct Folders {
@@ -56,8 +57,24 @@ impl Folders {
         if pods.len() == 1 || mutant!(ranks_keep_their_old_shards) {
             return Ok(Listings { pods, incomplete: Vec::new() });
         }
-        let Echo { changes, mut incomplete } = tokio::task::block_in_place(|| self.echo(&pods, are_done));
-        let has_changes = !changes.is_empty();
+        let mut incomplete = Vec::new();
+        // Orbax renames a folder within the one that it renames, and each round finds only the outer one.
+        for _ in 0..ROUNDS_MAX {
+            let echo = tokio::task::block_in_place(|| self.echo(&pods, are_done));
+            incomplete = echo.incomplete;
+            if echo.changes.is_empty() {
+                break;
+            }
+            incomplete.extend(self.repeat(echo.changes, &pods).await);
+            pods = self.list_all(roster).await?;
+        }
+        self.before = pods.iter().map(|(source, listing)| (source.pod, contents(listing))).collect();
+        Ok(Listings { pods, incomplete })
+    }
+
+    /// Makes the changes, and returns the saves that a pod could not rename.
+    async fn repeat(&self, changes: Vec<(usize, Change)>, pods: &[(Source, Listing)]) -> Vec<PathBuf> {
+        let mut incomplete = Vec::new();
         for (position, change) in changes {
             let Err(error) = pods[position].0.folder.change(change.clone()).await else { continue };
             tracing::info!(job = %self.slot.attempt.job, ?change, %error, "cannot change a rank's checkpoint folder");
@@ -65,11 +82,7 @@ impl Folders {
                 incomplete.push(to);
             }
         }
-        if has_changes {
-            pods = self.list_all(roster).await?;
-        }
-        self.before = pods.iter().map(|(source, listing)| (source.pod, contents(listing))).collect();
-        Ok(Listings { pods, incomplete })
+        incomplete
     }
 
     fn echo(&self, pods: &[(Source, Listing)], are_done: bool) -> Echo {

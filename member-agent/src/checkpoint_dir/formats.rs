@@ -29,7 +29,7 @@ pub(super) const FORMATS: [Format; 6] = [
         folders: &["checkpoint-#", "checkpoint_#"],
         signs: &["training_args.bin", "pytorch_model_fsdp*"],
         markers: &["trainer_state.json", "random_states_0.pkl"],
-        unfinished: &["tmp-checkpoint-#"],
+        unfinished: &["tmp-checkpoint-#", "checkpoint-is-incomplete.txt"],
         ..NOTHING
     },
     // Lightning, and NeMo on top of it.

@@ -9,10 +9,12 @@ use std::time::{Duration, Instant};
 use muster_files::{Content, Entry};
 use muster_model::mutant;
 
-use super::formats::{SAVE_EXTENSION, is_event_file, is_log, is_settings, numbers, series};
+use super::formats::{
+    FORMATS, SAVE_EXTENSION, is_among, is_event_file, is_log, is_settings, numbers, series,
+};
 use super::merge::{Contents, Held};
 use super::parts::{Kind, Part, divide, join};
-use super::saves::{self, Standing, follows};
+use super::saves::{self, Standing, follows, has_stale_marker};
 
 /// The state of the programs at a look.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,6 +54,8 @@ pub(super) struct Choice {
     pub carried: Vec<Entry>,
     /// Whether it has more of the program's progress than the last one.
     pub has_new_save: bool,
+    /// Whether it lacks a new file beside the saves, because that has not settled.
+    pub lacks_others: bool,
 }
 
 /// The memory of earlier looks at one slot's folders.
@@ -117,7 +121,7 @@ impl Judge {
     pub fn choose(&self, parts: &[Part], evidence: Evidence) -> Result<Choice, Obstacle> {
         if evidence == Evidence::Finished {
             let has_files = parts.iter().flat_map(|part| &part.entries).any(|held| !held.is_folder());
-            let everything = Choice { parts: parts.to_vec(), carried: Vec::new(), has_new_save: true };
+            let everything = Choice { parts: parts.to_vec(), has_new_save: true, ..Choice::default() };
             return if has_files { Ok(everything) } else { Err(Obstacle::NothingNew) };
         }
         let parts: Vec<Part> = parts.iter().cloned().map(without_begun_files).collect();
@@ -176,6 +180,7 @@ impl Judge {
                 return Err(if self.is_new(part) { changing(part) } else { Obstacle::NothingNew });
             } else {
                 choice.carried.extend(self.stored_version(part));
+                choice.lacks_others |= part.kind == Kind::Other;
                 if part.is_save() && self.is_new(part) {
                     obstacle =
                         Some(if part.is_unfinished() { self.unfinished(part) } else { changing(part) });
@@ -262,6 +267,13 @@ impl<'a> Verdicts<'a> {
         if part.files().next().is_none() || self.is_as_stored(part) {
             return true;
         }
+        // NeMo's flag must stay with the save that it is removing.
+        if part.kind == Kind::Other && FORMATS.iter().any(|format| is_among(format.unfinished, &part.name)) {
+            return true;
+        }
+        if self.judge.marker.is_none() && !part.markers().is_empty() && has_stale_marker(&part.entries) {
+            return self.is_copy_of_a_save(part);
+        }
         let is_intact =
             !part.files().any(|held| held.glimpse.is_cut_off) || mutant!(cut_off_files_are_stored);
         match self.evidence {
@@ -274,6 +286,17 @@ impl<'a> Verdicts<'a> {
             }
             Evidence::Killed => is_intact && self.is_sealed(part),
             Evidence::Orderly => is_intact && !self.has_doubtful_save(part) && self.has_usual_size(part),
+            Evidence::CleanExit | Evidence::Finished => true,
+        }
+    }
+
+    /// Whether a save with its files out of order is whole. `cp -r` leaves them so, but it also writes all markers anew.
+    fn is_copy_of_a_save(&self, part: &Part) -> bool {
+        let mut markers = part.markers().iter().filter_map(|name| self.markers.get(&**name));
+        let are_all_new = markers.all(|marker| !self.judge.stored.has(marker.entry()));
+        match self.evidence {
+            Evidence::Running(now) | Evidence::Stopping(now) => are_all_new && self.has_settled(part, now),
+            Evidence::Killed | Evidence::Orderly => false,
             Evidence::CleanExit | Evidence::Finished => true,
         }
     }
@@ -292,6 +315,9 @@ impl<'a> Verdicts<'a> {
     /// Whether a running program's save need not settle. A user's marker may be any file, so it proves less than that
     /// of a format. One pod's marker says nothing about the others, unless an earlier save shows what to expect.
     fn is_sealed_early(&self, part: &Part) -> bool {
+        if part.kind == Kind::Other {
+            return self.judge.marker.is_none() && self.is_sealed(part);
+        }
         let is_pointed = self.pointed.contains(&*part.name);
         let is_comparable = part.writers() == 1 || self.judge.sizes.contains_key(&series(&part.name));
         part.is_marked()
@@ -359,7 +385,10 @@ impl<'a> Verdicts<'a> {
 /// Takes a file that is being written out of Lightning's saves, if it replaces no earlier one.
 fn without_begun_files(mut part: Part) -> Part {
     if part.kind == Kind::Files {
-        part.entries.retain(|held| !held.glimpse.is_cut_off || numbers(held.name()).is_empty());
+        let is_reused = |name: &Path| {
+            numbers(name).is_empty() || (is_among(&["*-v#.ckpt"], name) && !is_among(&["*=*"], name))
+        };
+        part.entries.retain(|held| !held.glimpse.is_cut_off || is_reused(held.name()));
     }
     part
 }

@@ -199,7 +199,10 @@ fn common_trainers_need_no_marker_and_no_settling() {
             "1/_CHECKPOINT_METADATA@1 2.orbax-checkpoint-tmp/_CHECKPOINT_METADATA@2",
             "1/_CHECKPOINT_METADATA@1",
         ],
-        ["step=1/w/.metadata@1 step=2-unfinished@2 step=2/w/.metadata@2", "step=1/w/.metadata@1"],
+        [
+            "step=1/w/.metadata@1 step=2-unfinished@2 step=2/w/.metadata@2",
+            "step=1/w/.metadata@1 step=2-unfinished@2",
+        ],
     ];
     for [folder, verdict] in rows {
         check(None, &[["", "", folder, verdict]]);
@@ -228,6 +231,55 @@ fn a_save_is_whole_or_absent() {
                 "",
                 "run/checkpoint-1/trainer_state.json@1 run/trainer_state.json@2",
             ],
+        ],
+    );
+}
+
+#[test]
+fn a_save_that_is_being_overwritten_keeps_its_stored_version() {
+    let sharded = |folder: &str, model: u32| {
+        format!(
+            "{folder}optimizer_0/.metadata@1 {folder}pytorch_model_fsdp_0/.metadata@{model} {folder}random_states_0.pkl@1"
+        )
+    };
+    let rows = [
+        [
+            sharded("last/", 1),
+            sharded("last/", 2),
+            "Changing(last/pytorch_model_fsdp_0/.metadata)".to_owned(),
+        ],
+        [sharded("", 1), sharded("", 2), "Changing(pytorch_model_fsdp_0/.metadata)".to_owned()],
+        ["a/.metadata@1 a/x.distcp@1", "a/.metadata@1 a/x.distcp@2", "Changing(a/x.distcp)"]
+            .map(str::to_owned),
+        ["last-v1.ckpt@1", "epoch=5.ckpt@8 last-v1.ckpt@9!", "Changing(last-v1.ckpt)"].map(str::to_owned),
+    ];
+    for [stored, now, verdict] in &rows {
+        check_end(None, Evidence::Killed, &[[stored, now, verdict]]);
+        check_end(None, Evidence::Orderly, &[[stored, now, verdict]]);
+    }
+    check(
+        None,
+        &[
+            [&rows[0][0], &rows[0][1], "", &rows[0][2]],
+            ["", "copy/.metadata@1 copy/x.distcp@2", "", "copy/.metadata@1 copy/x.distcp@2"],
+        ],
+    );
+}
+
+#[test]
+fn files_that_belong_to_a_save_come_with_it() {
+    let megatron = "iter_2/m@2 latest_checkpointed_iteration.txt@4=2 latest_train_state.pt@3";
+    let seeds =
+        "1/checkpoint-5/trainer_state.json@1 1/trainer_state.json@1 2/checkpoint-5/trainer_state.json@2";
+    let nemo = "step=1-last/.metadata@1 step=1-last-unfinished@3 step=2-last/.metadata@2";
+    let linked = "epoch=1.ckpt/.metadata@2 last.ckpt@3=epoch=1.ckpt";
+    check(
+        None,
+        &[
+            ["", "", megatron, &megatron.replace("=2", "")],
+            ["", seeds, "", seeds],
+            ["step=1-last/.metadata@1", "", nemo, nemo],
+            ["epoch=0.ckpt/.metadata@1 last.ckpt@1", "", linked, "epoch=1.ckpt/.metadata@2 last.ckpt@3"],
         ],
     );
 }

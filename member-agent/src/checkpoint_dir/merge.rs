@@ -123,7 +123,11 @@ impl Held {
     fn new(pod: usize, listed: Listed, is_written: bool) -> Held {
         let versions = listed.version.unwrap_or_default();
         let is_file = matches!(listed.entry.content, Content::File { .. });
-        let glimpse = Glimpse { is_log: is_file && is_log(&listed.entry.name), ..Glimpse::default() };
+        let glimpse = Glimpse {
+            is_log: is_file && is_log(&listed.entry.name),
+            is_read: !is_file,
+            ..Glimpse::default()
+        };
         Held { pod, listed, versions, is_contested: false, is_written, glimpse }
     }
 

@@ -44,17 +44,14 @@ pub(super) fn divide(merged: Vec<Held>, saves: &Saves, recognises_files: bool) -
         let save = held.name().ancestors().find_map(|above| saves.get_key_value(above));
         let is_saved_file =
             !held.is_folder() && held.name().extension().is_some_and(|it| it == SAVE_EXTENSION);
+        let pointed = if save.is_none() { named_save(&held, saves) } else { None };
+        let is_saved_file = is_saved_file && pointed.is_none();
         let (name, kind) = match save {
             Some((save, standing)) => (save.clone(), Kind::Save(standing.clone())),
             None if is_saved_file && groups.contains(&files_name(held.name())) => {
                 (files_name(held.name()), Kind::Files)
             }
-            None if recognises_files
-                && FORMATS.iter().any(|format| is_among(format.unfinished, held.name())) =>
-            {
-                (held.name().to_owned(), Kind::Save(Standing::Unfinished))
-            }
-            None => (held.name().to_owned(), named_save(&held, saves).map_or(Kind::Other, Kind::Pointer)),
+            None => (held.name().to_owned(), pointed.map_or(Kind::Other, Kind::Pointer)),
         };
         let part = parts.entry(name.clone()).or_insert_with(|| Part { name, kind, entries: Vec::new() });
         part.entries.push(held);

@@ -46,6 +46,8 @@ pub(super) struct Saver {
     has_stored: bool,
     /// The earliest time for a checkpoint that has only other files to add to the last one.
     others_due: Instant,
+    /// When a look first found the save that the next checkpoint will have.
+    waits_since: Option<std::time::Instant>,
     /// Why the last look stored nothing, and the next step.
     cause: String,
     /// When the hub was last told that checkpoints are missing.
@@ -72,6 +74,7 @@ impl Saver {
             next_look: Instant::now(),
             has_stored: false,
             others_due: Instant::now(),
+            waits_since: None,
             cause: String::new(),
             reported: None,
             gone: BTreeMap::new(),
@@ -167,7 +170,15 @@ impl Saver {
         if matches!(chosen, Err(Obstacle::NothingNew)) && !is_stopping {
             self.next_look = self.next_look.max(Instant::now() + QUIET_PAUSE_MAX.min(rest * QUIET_FACTOR));
         }
-        let prepared = self.uploader.prepare(&look, chosen?, evidence, Some(pods)).await?;
+        let choice = chosen?;
+        // A complete save need not settle, but the files that the program wrote with it must. One that keeps changing
+        // delays the checkpoint only this long.
+        let waited = self.waits_since.get_or_insert(look.began).elapsed();
+        if choice.lacks_others && !is_stopping && waited < self.settle * 2 {
+            return Err(Obstacle::NothingNew.into());
+        }
+        self.waits_since = None;
+        let prepared = self.uploader.prepare(&look, choice, evidence, Some(pods)).await?;
         let has_new_save = prepared.has_new_save;
         self.uploader.commit(prepared).await?;
         Ok(has_new_save)

@@ -45,7 +45,7 @@ pub(super) fn find(merged: &[Held], marker: Option<&Path>, known: &BTreeSet<Path
         }
     }
     let mut saves = Saves::new();
-    for (save, own) in unnested(markers) {
+    for (save, own) in unnested(markers, marker.is_none()) {
         let standing = match marker {
             Some(_) if own.is_empty() => Standing::Unfinished,
             Some(_) => Standing::Marked(own),
@@ -88,12 +88,16 @@ fn save_above<'a>(file: &'a Path, marker: Option<&Path>) -> &'a Path {
 }
 
 /// Decides between saves that lie within each other. The Trainer keeps DeepSpeed's save within its own, but it also
-/// leaves a marker in the folder of a whole run.
-fn unnested(found: BTreeMap<PathBuf, Vec<PathBuf>>) -> Vec<(PathBuf, Vec<PathBuf>)> {
+/// leaves a marker in the folder of a whole run. accelerate may write one save into the checkpoint folder itself.
+fn unnested(found: BTreeMap<PathBuf, Vec<PathBuf>>, uses_table: bool) -> Vec<(PathBuf, Vec<PathBuf>)> {
     let mut containers = BTreeSet::new();
     for save in found.keys() {
         let outer = save.ancestors().skip(1).filter(|outer| found.contains_key(*outer));
-        let is_container = |outer: &&Path| outer.file_name().is_none() || (is_step(save) && !is_step(outer));
+        let is_of_format = FORMATS.iter().any(|format| is_among(format.folders, save));
+        let is_container = |outer: &&Path| match outer.file_name() {
+            None => is_step(save) || !uses_table,
+            Some(_) => is_of_format || (is_step(save) && !is_step(outer)),
+        };
         containers.extend(outer.filter(is_container).map(Path::to_owned));
     }
     let mut saves: Vec<(PathBuf, Vec<PathBuf>)> = Vec::new();
@@ -134,6 +138,19 @@ fn standing(save: &Path, mut markers: Vec<PathBuf>, merged: &[Held], is_of_marke
         return Standing::Unfinished;
     }
     if markers.is_empty() { Standing::Doubtful } else { Standing::Marked(markers) }
+}
+
+/// Whether a save has files that are newer than the marker which should follow them. A trainer that overwrites a save
+/// leaves the old markers in place until it replaces them.
+pub(super) fn has_stale_marker(entries: &[Held]) -> bool {
+    FORMATS.iter().filter(|format| !format.markers.is_empty()).any(|format| {
+        let mut signs = entries.iter().filter(|held| is_among(format.signs, held.name()));
+        signs.any(|sign| {
+            let beside = format.markers.iter().map(|marker| sign.name().with_file_name(marker));
+            let mut markers = beside.filter_map(|name| entries.iter().find(|held| held.name() == name));
+            !markers.any(|marker| follows(marker, within(entries, sign.name())))
+        })
+    })
 }
 
 /// Whether a file was written after these. Only the times of one pod can be compared, and none with restored ones.

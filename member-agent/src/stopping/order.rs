@@ -59,8 +59,7 @@ impl StopOrder {
         }
         let is_halfway = self.halfway_ms.take_if(|halfway_ms| *halfway_ms <= now_ms).is_some();
         if is_halfway || mutant!(workers_are_signalled_at_once) {
-            let others = table.iter().filter(|process| self.signalled.insert(identity(process)));
-            due.extend(others.map(|process| process.pid));
+            self.reach_all(table, &mut due);
         }
         due
     }
@@ -70,8 +69,32 @@ impl StopOrder {
         self.has_killed == Some(true)
     }
 
+    /// Adds all that have had no signal, neither from here nor from their launcher.
+    fn reach_all(&mut self, table: &[Process], due: &mut Vec<i32>) {
+        let signalled_before = self.signalled.clone();
+        for process in table {
+            let parent = table.iter().find(|parent| parent.pid == process.parent);
+            let is_forwarded = parent
+                .is_some_and(|it| it.role == Role::Forwarder && signalled_before.contains(&identity(it)));
+            let is_spared = process.role == Role::Filter
+                || is_spoiler(table, process)
+                || (is_forwarded && process.handles_sigterm);
+            if is_spared || !self.signalled.insert(identity(process)) {
+                continue;
+            }
+            due.push(process.pid);
+            // This is the command of a trap, which may be copying a save.
+            if parent.is_some_and(|parent| parent.role == Role::Shell) && is_cut_off(table, process) {
+                self.has_killed = Some(true);
+            }
+        }
+    }
+
     /// Adds a process that has had no signal, and the commands of such a shell.
     fn reach(&mut self, table: &[Process], process: &Process, due: &mut Vec<i32>) {
+        if is_spoiler(table, process) {
+            return children(table, process.pid).for_each(|child| self.reach(table, child, due));
+        }
         if process.role == Role::Filter || !self.signalled.insert(identity(process)) {
             return;
         }
@@ -94,11 +117,15 @@ fn is_cut_off(table: &[Process], process: &Process) -> bool {
     let commands: Vec<&Process> = children(table, process.pid).filter(works).collect();
     match process.role {
         Role::Filter | Role::Bystander => false,
-        Role::Shell | Role::Launcher if !commands.is_empty() => {
-            commands.iter().any(|command| is_cut_off(table, command))
-        }
-        Role::Shell | Role::Launcher | Role::Program => !process.handles_sigterm,
+        Role::Program => !process.handles_sigterm,
+        _ if commands.is_empty() => !process.handles_sigterm,
+        _ => commands.iter().any(|command| is_cut_off(table, command)),
     }
+}
+
+/// Such a launcher gets the signal only while it has no commands.
+fn is_spoiler(table: &[Process], process: &Process) -> bool {
+    process.role == Role::Spoiler && children(table, process.pid).next().is_some()
 }
 
 fn children(table: &[Process], parent: i32) -> impl Iterator<Item = &Process> {

@@ -44,9 +44,28 @@ fn the_signal_passes_shells_and_spares_workers() {
 #[test]
 fn orphans_get_the_signal_when_their_parent_ends() {
     check(&[
-        (0, "2<1 python /bin/accelerate launch, 3<2 sh, 4<3 python train.py!", &[2]),
+        (0, "2<1 make train, 3<2 sh, 4<3 python train.py!", &[2]),
         (100, "3<1 sh, 4<3 python train.py!", &[3, 4]),
     ]);
+}
+
+#[test]
+fn each_rank_gets_one_signal_and_the_whole_grace_period() {
+    let torchrun = "2<1 python /bin/torchrun!, 3<2 python train.py!, 4<3 python train.py";
+    check(&[(0, torchrun, &[2]), (HALFWAY_MS, torchrun, &[4])]);
+    let accelerate = "2<1 python /bin/accelerate launch!, 3<2 python train.py!";
+    check(&[(0, accelerate, &[3]), (HALFWAY_MS, accelerate, &[])]);
+    let deepspeed = "2<1 python /bin/deepspeed, 3<2 python -u -m deepspeed.launcher.launch!, 4<3 python t.py!, 5<3 python t.py!";
+    check(&[(0, deepspeed, &[4, 5])]);
+}
+
+#[test]
+fn a_trap_that_outlasts_half_the_grace_period_is_killed() {
+    let mut order = StopOrder::new(1, HALFWAY_MS);
+    order.step(&table("2<1 sh!, 3<2 sleep"), 0);
+    assert!(!order.has_killed());
+    order.step(&table("2<1 sh!, 4<2 cp state out"), HALFWAY_MS);
+    assert!(order.has_killed());
 }
 
 #[test]
@@ -59,6 +78,7 @@ fn the_reader_of_a_log_outlives_the_program() {
     check(&[
         (0, "2<1 bash, 3<2 python train.py!, 4<2 |tee log, 5<2 cat rows", &[2, 3, 5]),
         (100, "3<1 python train.py!, 4<1 |tee log", &[]),
+        (HALFWAY_MS, "3<1 python train.py!, 4<1 |tee log", &[]),
     ]);
 }
 

@@ -3,29 +3,23 @@
 /// Shells pass no signal on to their commands.
 const SHELLS: [&str; 11] =
     ["sh", "ash", "bash", "dash", "ksh", "mksh", "zsh", "fish", "csh", "tcsh", "busybox"];
-/// Programs that only start others.
-const LAUNCHERS: [&str; 20] = [
-    "accelerate",
-    "conda",
-    "deepspeed",
-    "deepspeed.launcher.launch",
+/// Launchers that pass the signal on to all of their commands.
+const FORWARDERS: [&str; 9] = [
     "dumb-init",
-    "make",
-    "mamba",
-    "micromamba",
     "mpiexec",
     "mpirun",
-    "pixi",
-    "sudo",
-    "time",
     "timeout",
     "tini",
     "torch.distributed.launch",
     "torch.distributed.run",
     "torchrun",
     "uv",
-    "xargs",
 ];
+/// Launchers that ruin a save when they get the signal: accelerate kills its program after 5 s, and DeepSpeed waits for
+/// one rank before it signals the next.
+const SPOILERS: [&str; 3] = ["accelerate", "deepspeed", "deepspeed.launcher.launch"];
+/// Other programs that only start others.
+const LAUNCHERS: [&str; 8] = ["conda", "make", "mamba", "micromamba", "pixi", "sudo", "time", "xargs"];
 /// Programs that pass a log on if they read a pipe, as in `python train.py | tee train.log`.
 const FILTERS: [&str; 10] = ["awk", "cat", "gawk", "grep", "gzip", "sed", "stdbuf", "tee", "tr", "ts"];
 /// Programs that scripts commonly leave running, and that write no save.
@@ -36,7 +30,11 @@ const BYSTANDERS: [&str; 6] = ["nvidia-smi", "sleep", "sshd", "tail", "tensorboa
 pub(super) enum Role {
     /// It gets the signal together with its commands.
     Shell,
-    /// It gets the signal, and is trusted to pass it on. If it dies instead, its children are orphans.
+    /// It gets the signal, and passes it on.
+    Forwarder,
+    /// Its commands get the signal in its place. It ends with them.
+    Spoiler,
+    /// It gets the signal. If it dies of that, its children are orphans.
     Launcher,
     /// It ends with its input. If it died first, the program's next line of log would kill the program.
     Filter,
@@ -51,6 +49,10 @@ impl Role {
         let name = program_name(words);
         if SHELLS.contains(&name) {
             Role::Shell
+        } else if FORWARDERS.contains(&name) {
+            Role::Forwarder
+        } else if SPOILERS.contains(&name) {
+            Role::Spoiler
         } else if LAUNCHERS.contains(&name) {
             Role::Launcher
         } else if FILTERS.contains(&name) && reads_pipe {
