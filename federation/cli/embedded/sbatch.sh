@@ -18,6 +18,7 @@ find "$own/script" "$changed" "$own/script" >/dev/null 2>&1 || changed=-newer
 until echo >"$own/tick" && [ -n "$(find "$own/tick" -newer "$own/script")" ]; do [ -s "$own/tick" ] || exit; done
 
 # The script's commands inherit the writing end of a pipe, which so tells when the last of them has ended.
+# shellcheck disable=SC2094
 if mkfifo "$own/alive" 2>/dev/null; then exec 8<>"$own/alive" 9<"$own/alive"; else exec 9</dev/null; fi
 "$interpreter" ${option:+"$option"} "$own/script" "$@" 9<&- &
 script=$! stopped=

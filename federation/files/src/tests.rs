@@ -242,7 +242,7 @@ fn a_folder_that_is_too_large_is_refused_with_the_largest_parts() {
     let from = folder(&[("env/a", ""), ("env/b", ""), ("env/c", "")]);
     File::create(from.path().join("model.bin")).unwrap().set_len(50 << 30).unwrap();
     let refusal = |rules| Scan::of(from.path(), rules).unwrap_err().to_string();
-    assert!(refusal(Rules::WORKDIR).contains("more than 1024 MiB, most of all model.bin (51200 MiB)"));
+    assert!(refusal(Rules::WORKDIR).contains("more than 1024 MiB, most of all model.bin (50 GiB)"));
     assert!(
         refusal(Rules { entries_max: 4, ..Rules::WORKDIR })
             .contains("more than 4 files, most of all env (3 files)")

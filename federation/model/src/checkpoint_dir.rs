@@ -5,9 +5,7 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-use crate::{
-    Added, Checkpoint, ContentDigest, DurationMs, Epoch, FinalPlace, Key, Location, MemberName, TimeMs, Uid,
-};
+use crate::{Added, Checkpoint, ContentDigest, DurationMs, Epoch, Key, Location, MemberName, TimeMs, Uid};
 
 /// A job's settings for its checkpoint folder.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -69,6 +67,15 @@ pub struct StoredCheckpoint {
     pub is_spare: bool,
     /// Set if it is the whole folder after a success. It is then a result, and protected like outputs.
     pub final_place: Added<Option<FinalPlace>>,
+}
+
+/// The place of a final checkpoint among the files of its job.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct FinalPlace {
+    /// The slot of the pod's outputs; empty if all pods of the job share the checkpoint.
+    pub slot: Arc<str>,
+    /// The folder's path, without a leading slash.
+    pub path: Arc<str>,
 }
 
 /// A job's measured checkpoints and lost work.

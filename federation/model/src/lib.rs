@@ -125,8 +125,8 @@ pub use burst::{
 pub use capabilities::{Capabilities, Capability};
 pub use chain::{Chain, Dependency, DependencyStage, InputFiles, JobInput, Until};
 pub use checkpoint_dir::{
-    CheckpointDir, CheckpointProblem, CheckpointRecord, CheckpointSource, CheckpointWriter, LostWork,
-    MeasuredCheckpoint, ReportCheckpoints, SavedProgress, SlotEnd, StoredCheckpoint,
+    CheckpointDir, CheckpointProblem, CheckpointRecord, CheckpointSource, CheckpointWriter, FinalPlace,
+    LostWork, MeasuredCheckpoint, ReportCheckpoints, SavedProgress, SlotEnd, StoredCheckpoint,
 };
 pub use child_jobs::{
     ChildFailureAction, ChildFailurePolicy, ChildFailureRule, ChildJob, ChildJobs, ChildProgress, ChildSet,
@@ -186,7 +186,7 @@ pub use job_rules::{
     FailurePattern, FailureRule, JobRules, Matched, PodFailure, RuleMatch, SuccessRule, backoff,
 };
 pub use job_spec::{JobSpec, PodSet};
-pub use kept_files::{AwaitedOutputs, ExtraFiles, ExtraPart, FinalPlace, Keep, result_path};
+pub use kept_files::{Keep, result_path};
 pub use key::{Key, Kind, kinds};
 pub use layer::{GPU_FAILED, Layer, PodFailed};
 pub use locality::Location;
@@ -243,8 +243,8 @@ pub use transfer::{
     TransferTask,
 };
 pub use tree::{
-    BucketSource, CommitUpload, Gathered, OpenUpload, Output, OutputDetails, Relay, RemoveTree, Tree,
-    TreeCommand, TreePurpose,
+    AwaitedOutputs, BucketSource, CommitUpload, ExtraFiles, ExtraPart, Gathered, OpenUpload, Output,
+    OutputDetails, Relay, RemoveTree, Tree, TreeCommand, TreePurpose,
 };
 pub use workload::{
     Charge, ChargeLine, Evicted, OtherRequest, Pending, PendingReason, PreemptionHistory, QueueRequest,

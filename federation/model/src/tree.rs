@@ -6,8 +6,11 @@
 //!                            `--> KIND:JOB:JOB_UID:checkpoint:SLOT:ROOT
 //! ```
 
+mod extra;
+
 use std::sync::Arc;
 
+pub use self::extra::{AwaitedOutputs, ExtraFiles, ExtraPart};
 use crate::{
     ContentDigest, DurationMs, Epoch, Inputs, Key, Location, MemberName, Principal, TimeMs, Uid, kinds,
 };
@@ -43,9 +46,9 @@ pub enum TreePurpose {
     /// A job's checkpoint folder at one moment.
     Checkpoint(crate::StoredCheckpoint),
     /// A pod's log alone, or files of its working folder.
-    Extra(crate::ExtraFiles),
+    Extra(ExtraFiles),
     /// No files, but a member's right to store those of a deleted job.
-    Awaited(crate::AwaitedOutputs),
+    Awaited(AwaitedOutputs),
 }
 
 /// A prefix in a team's own bucket.
@@ -212,7 +215,7 @@ impl TreePurpose {
             TreePurpose::Checkpoint(checkpoint) => checkpoint.writer.key(root),
             TreePurpose::Extra(extra) => extra.key(namespace),
             TreePurpose::Awaited(awaited) => {
-                crate::AwaitedOutputs::key(&awaited.job, &awaited.job_uid.to_string(), &awaited.member)
+                AwaitedOutputs::key(&awaited.job, &awaited.job_uid.to_string(), &awaited.member)
             }
         }
     }
@@ -220,9 +223,7 @@ impl TreePurpose {
     /// Returns the pod that wrote the files, if they are its outputs or lie beside them.
     pub fn pod(&self) -> Option<&Output> {
         match self {
-            TreePurpose::Output(output) | TreePurpose::Extra(crate::ExtraFiles { output, .. }) => {
-                Some(output)
-            }
+            TreePurpose::Output(output) | TreePurpose::Extra(ExtraFiles { output, .. }) => Some(output),
             _ => None,
         }
     }

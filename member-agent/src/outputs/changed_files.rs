@@ -9,7 +9,7 @@ use muster_files::live::{Listed, Selection};
 use muster_member_machine::EndReason;
 use muster_model::{EventSeverity, mutant};
 
-use super::changes::{Changes, Wish, phrase};
+use super::changes::{Changes, KeepRules, phrase};
 use super::keeper::{Keeper, Waiting};
 use super::upload::{FORBIDDEN, MINUTE, NO_ROOM, Upload};
 
@@ -25,8 +25,8 @@ const LAST_CHANCE: Duration = Duration::from_secs(10);
 impl Upload {
     /// Looks for changed files, if the job keeps them. A failure is told to the job.
     pub(super) async fn find_changes(&self) -> Option<Changes> {
-        let wish = self.wish.as_ref().filter(|wish| wish.keep.has_files)?;
-        let found = Changes::find(&*self.uploads.backend, &self.pod, wish).await;
+        let rules = self.rules.as_ref().filter(|rules| rules.keep.has_files)?;
+        let found = Changes::find(&*self.uploads.backend, &self.pod, rules).await;
         let summary = found
             .as_ref()
             .map_or_else(|_| "files that could not be listed".to_owned(), |found| phrase(&found.others));
@@ -38,10 +38,10 @@ impl Upload {
 
     /// Stores the changed files. `changes` is `None` if the folder could not be listed.
     pub(super) async fn store_changes(&self, changes: Option<Changes>, keeper: &Keeper) {
-        let Some(wish) = &self.wish else { return };
-        let changes = match wish.keep.patterns.is_empty() {
+        let Some(rules) = &self.rules else { return };
+        let changes = match rules.keep.patterns.is_empty() {
             true => changes,
-            false => self.store_named(wish, changes, keeper).await,
+            false => self.store_named(rules, changes, keeper).await,
         };
         let Some(changes) = changes else { return };
         if let Some(left_out) = changes.left_out() {
@@ -56,7 +56,7 @@ impl Upload {
     /// Returns the changes as they were last seen.
     async fn store_named(
         &self,
-        wish: &Wish,
+        rules: &KeepRules,
         mut changes: Option<Changes>,
         keeper: &Keeper,
     ) -> Option<Changes> {
@@ -64,7 +64,7 @@ impl Upload {
         loop {
             let (error, files) = match &changes {
                 Some(found) if found.named.is_empty() => {
-                    self.tell_unmatched(wish);
+                    self.tell_unmatched(rules);
                     return changes;
                 }
                 Some(found) => {
@@ -78,7 +78,7 @@ impl Upload {
             if !keeper.must_try_again(&mut waiting, &error, files).await {
                 return changes;
             }
-            changes = Changes::find(&*self.uploads.backend, &self.pod, wish).await.ok();
+            changes = Changes::find(&*self.uploads.backend, &self.pod, rules).await.ok();
         }
     }
 
@@ -137,12 +137,12 @@ impl Upload {
         UploadRequest { output: Some(origin), ..UploadRequest::default() }
     }
 
-    fn tell_unmatched(&self, wish: &Wish) {
-        if self.reason == EndReason::Completed && !wish.has_checkpoints {
+    fn tell_unmatched(&self, rules: &KeepRules) {
+        if self.reason == EndReason::Completed && !rules.has_checkpoints {
             let message = format!(
                 "Pod {} has written no file that --keep names: {}",
                 self.origin.pod,
-                wish.keep.patterns.join(", ")
+                rules.keep.patterns.join(", ")
             );
             self.events.note(EventSeverity::Warning, "NothingKept", message);
         }

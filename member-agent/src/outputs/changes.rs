@@ -14,9 +14,9 @@ use crate::data::DataFolder;
 /// The files that a phrase names.
 const NAMED_MAX: usize = 3;
 
-/// A job's wish for the files of its working folder.
+/// The rules by which a job keeps the files of its working folder.
 #[derive(Clone)]
-pub(super) struct Wish {
+pub(super) struct KeepRules {
     pub keep: Keep,
     /// The agent's copy of the folder with which the pod began.
     pub original: Option<PathBuf>,
@@ -34,11 +34,11 @@ pub(super) struct Changes {
     pub others: Vec<Listed>,
 }
 
-impl Wish {
-    /// Returns the wish of an attempt's job, if it has one.
-    pub fn of(attempt: &DesiredAttempt, cache: &DataFolder) -> Option<Wish> {
+impl KeepRules {
+    /// Returns the rules of an attempt's job, if it keeps anything.
+    pub fn of(attempt: &DesiredAttempt, cache: &DataFolder) -> Option<KeepRules> {
         let files = attempt.spec.rules.files.as_ref()?;
-        Some(Wish {
+        Some(KeepRules {
             keep: (*files.keep).clone()?,
             original: files.workdir.map(|digest| cache.workdir(&attempt.job.namespace, digest)),
             has_checkpoints: files.checkpoint.is_some(),
@@ -61,13 +61,13 @@ impl Wish {
 
 impl Changes {
     /// Compares a pod's folder with the one that it was given. A copy keeps the times of its files.
-    pub async fn find(backend: &dyn Backend, pod: &PodId, wish: &Wish) -> Result<Changes, Error> {
-        let opened = backend.open_folder(pod.clone(), PodFolder::Work(wish.pruning())).await;
+    pub async fn find(backend: &dyn Backend, pod: &PodId, rules: &KeepRules) -> Result<Changes, Error> {
+        let opened = backend.open_folder(pod.clone(), PodFolder::Work(rules.pruning())).await;
         let folder: Arc<dyn Folder> = opened.map_err(|error| Error::invalid(error.to_string()))?.into();
-        let (listing, original) = tokio::try_join!(folder.list(), wish.list_original())?;
+        let (listing, original) = tokio::try_join!(folder.list(), rules.list_original())?;
         let changed = listing.entries.iter().filter(|listed| is_changed(&listed.entry, &original));
         // No file may go unprotected because a pattern cannot be read.
-        let patterns = Patterns::new(&wish.keep.patterns).ok();
+        let patterns = Patterns::new(&rules.keep.patterns).ok();
         let is_named =
             |listed: &Listed| patterns.as_ref().is_none_or(|patterns| patterns.name(&listed.entry.name));
         let (named, mut others): (Vec<Listed>, Vec<Listed>) = changed.cloned().partition(is_named);
@@ -90,7 +90,7 @@ impl Changes {
             .chain(&self.named)
             .any(|file| file.entry.name.as_os_str() == JobFiles::LEFT_OUT_FILE);
         let noted = has_note.then(|| format!("the files that {} names", JobFiles::LEFT_OUT_FILE));
-        noted.or(super::upload::special_files(&special))
+        noted.or(special_files(&special))
     }
 }
 
@@ -119,4 +119,13 @@ fn is_copy(file: &Entry, original: &Entry) -> bool {
     let has_same_time =
         file.seconds == original.seconds && [0, original.nanoseconds].contains(&file.nanoseconds);
     file.content == original.content && (has_same_time || matches!(file.content, Content::Link { .. }))
+}
+
+/// Returns a phrase on the entries that no tree can hold.
+pub(super) fn special_files(names: &[String]) -> Option<String> {
+    Some(format!(
+        "special files and links that leave the folder ({}), such as {}",
+        names.len(),
+        names.first()?
+    ))
 }

@@ -7,16 +7,15 @@ use std::sync::atomic::Ordering;
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, OptionFuture};
-use muster_api::files::{OriginDetails, OutputOrigin};
 use muster_member_machine::{EndReason, PodEnd, PodId, PodView};
-use muster_model::{DesiredAttempt, EventSeverity};
+use muster_model::EventSeverity;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::changes::Wish;
+use super::changes::KeepRules;
 use super::keeper::Keeper;
 use super::kept::{self, Kept, Record};
-use super::upload::{Keeping, Missing, Outcome, Upload, Uploads};
+use super::upload::{Keeping, Missing, Outcome, Upload, Uploads, origin};
 use crate::backend::Capability;
 use crate::backend::{Backend, ContainerStatus};
 use crate::data::Trees;
@@ -113,7 +112,7 @@ impl Outputs {
         view: &PodView<'_>,
         code: Option<i32>,
     ) -> Option<BoxFuture<'static, ()>> {
-        let mut upload = self.upload(view).filter(|upload| upload.wish.is_some())?;
+        let mut upload = self.upload(view).filter(|upload| upload.rules.is_some())?;
         upload.origin.exit_code = code;
         upload.reason = match code {
             Some(0) => EndReason::Completed,
@@ -149,7 +148,7 @@ impl Outputs {
             container: None,
             folder: self.kept.folder(view.id),
             keeping,
-            wish: Wish::of(attempt, self.trees.cache.root()),
+            rules: KeepRules::of(attempt, self.trees.cache.root()),
             began: Instant::now(),
         })
     }
@@ -222,24 +221,6 @@ fn may_have_outputs(end: &PodEnd) -> bool {
 /// Clients take the code 0 for a success, but a stopped pod may also exit with it.
 fn stored_exit_code(end: &PodEnd) -> Option<i32> {
     end.exit_code.filter(|code| *code != 0 || end.reason == EndReason::Completed)
-}
-
-/// Identifies a pod to the hub.
-pub(super) fn origin(attempt: &DesiredAttempt, pod: PodId, index: Option<u32>, name: &str) -> OutputOrigin {
-    let details = OriginDetails {
-        job_uid: attempt.job_uid().to_string(),
-        serial: pod.serial,
-        ..OriginDetails::default()
-    };
-    OutputOrigin {
-        kind: attempt.job.kind.as_str().to_owned(),
-        job: attempt.job.name.to_string(),
-        epoch: pod.epoch.0,
-        slot: attempt.spec.output_slot(&attempt.job.name, index, name),
-        pod: name.to_owned(),
-        exit_code: None,
-        details: Some(details),
-    }
 }
 
 impl Outputs {

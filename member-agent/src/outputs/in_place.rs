@@ -12,8 +12,9 @@ use muster_files::Error;
 use muster_files::live::{Draft, Folder, Listing, runs, upload_bytes};
 use tokio::time::Instant;
 
+use super::changes::special_files;
 use super::draft;
-use super::upload::{Upload, free_log_name, special_files};
+use super::upload::{Upload, free_log_name};
 use crate::backend::{COLLECTED_BYTES_MAX, PodFolder};
 use crate::file_tree::blocking;
 

@@ -18,10 +18,9 @@ use muster_member_machine::PodId;
 use muster_model::{DesiredAttempt, EventSeverity};
 use tokio::time::Instant;
 
-use super::held::origin;
 use super::in_place::{KEEP, RETRY_PAUSE, room_in};
 use super::kept::{Kept, Record};
-use super::upload::{FORBIDDEN, Upload};
+use super::upload::{FORBIDDEN, Upload, origin};
 use crate::events::{Events, JobEvents};
 use crate::file_tree::{self, blocking};
 
@@ -32,13 +31,6 @@ const UNREADABLE: Duration = Duration::from_secs(20);
 #[derive(Clone)]
 pub(crate) struct Keeper {
     pub(super) kept: Arc<Kept>,
-}
-
-/// Files beside a pod's outputs that must not be lost.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Protected {
-    FinalCheckpoint,
-    NamedFiles,
 }
 
 /// The tries to store such files from their pod.

@@ -4,7 +4,8 @@
 //!  add --> Held --the hub has the count, the pod's end is recorded--> Waiting --upload--> Stored --count--> deleted
 //! ```
 //!
-//! A pod has a folder for its outputs, and one for each kind of protected files. Each has a record beside it, so a restarted agent carries on. Nothing here holds a pod or its GPUs.
+//! A pod has a folder for its outputs, and one for each kind of protected files. Each has a record beside it, so
+//! a restarted agent carries on. Nothing here holds a pod or its GPUs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -23,7 +24,6 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::keeper::Protected;
 use super::upload::{NO_ROOM, Uploads, changes_note, log_note};
 use crate::file_tree::{self, blocking};
 use crate::shim::durable::{self, Durability};
@@ -50,8 +50,21 @@ pub(super) struct Kept {
     counting: tokio::sync::Mutex<()>,
 }
 
-/// A pod, and which of its files. `None` stands for its outputs.
-type FolderId = (PodId, Option<Protected>);
+/// One folder of a pod. The folders of one pod sort together, with its outputs first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct FolderId {
+    pod: PodId,
+    files: Files,
+}
+
+/// The kinds of a pod's files that must not be lost.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Files {
+    Outputs,
+    FinalCheckpoint,
+    /// The changed files that `--keep` names.
+    Named,
+}
 
 /// The record of one folder.
 #[derive(Clone, Serialize, Deserialize)]
@@ -89,6 +102,12 @@ enum Stage {
     Stored,
 }
 
+impl FolderId {
+    fn outputs(pod: PodId) -> FolderId {
+        FolderId { pod, files: Files::Outputs }
+    }
+}
+
 impl Record {
     fn job(&self) -> JobId {
         let OutputOrigin { kind, job, details, .. } = &self.origin;
@@ -98,9 +117,12 @@ impl Record {
 
     fn id(&self) -> FolderId {
         let details = self.origin.details.clone().unwrap_or_default();
-        let checkpoint = self.checkpoint.as_ref().map(|_| Protected::FinalCheckpoint);
-        let named = details.part.map(|_| Protected::NamedFiles);
-        (PodId { epoch: Epoch(self.origin.epoch), serial: details.serial }, checkpoint.or(named))
+        let files = match (&self.checkpoint, details.part) {
+            (Some(_), _) => Files::FinalCheckpoint,
+            (None, Some(_)) => Files::Named,
+            (None, None) => Files::Outputs,
+        };
+        FolderId { pod: PodId { epoch: Epoch(self.origin.epoch), serial: details.serial }, files }
     }
 }
 
@@ -124,7 +146,7 @@ impl Kept {
 
     /// Returns the folder for a pod's outputs.
     pub(super) fn folder(&self, pod: PodId) -> PathBuf {
-        self.root.join(folder_name((pod, None)))
+        self.root.join(folder_name(FolderId::outputs(pod)))
     }
 
     pub(super) fn folder_of(&self, record: &Record) -> PathBuf {
@@ -138,7 +160,7 @@ impl Kept {
 
     /// Whether a pod's outputs have a record.
     pub(super) fn contains(&self, pod: PodId) -> bool {
-        self.jobs.lock().values().any(|pods| pods.contains_key(&(pod, None)))
+        self.jobs.lock().values().any(|pods| pods.contains_key(&FolderId::outputs(pod)))
     }
 
     /// Records a pod whose end still waits.
@@ -168,9 +190,9 @@ impl Kept {
     pub(super) async fn announce(&self, pod: PodId) {
         loop {
             // Protected files have had only a short try, and an outage must not give their job the condition.
-            for record in
-                self.records(pod).iter().filter(|record| record.id().1.is_some() && record.bytes.is_some())
-            {
+            let mut protected = self.records(pod);
+            protected.retain(|record| record.id().files != Files::Outputs && record.bytes.is_some());
+            for record in &protected {
                 self.uploads.wait_for_contact().await;
                 if self.send(record).boxed().await.is_ok() {
                     self.delete(record.id()).await;
@@ -247,12 +269,12 @@ impl Kept {
 
     async fn send(&self, record: &Record) -> Result<(), Error> {
         let folder = self.folder_of(record);
-        let request = match record.id().1 {
-            None => return self.uploads.send(&record.namespace, &record.origin, &folder).await.map(drop),
-            Some(Protected::NamedFiles) => {
-                UploadRequest { output: Some(record.origin.clone()), ..UploadRequest::default() }
+        let request = match record.id().files {
+            Files::Outputs => {
+                return self.uploads.send(&record.namespace, &record.origin, &folder).await.map(drop);
             }
-            Some(Protected::FinalCheckpoint) => {
+            Files::Named => UploadRequest { output: Some(record.origin.clone()), ..UploadRequest::default() },
+            Files::FinalCheckpoint => {
                 UploadRequest { checkpoint: record.checkpoint.clone(), ..UploadRequest::default() }
             }
         };
@@ -317,8 +339,8 @@ impl Kept {
                 continue;
             }
             match pod.record.bytes {
-                Some(_) => kept.insert(id.0),
-                None => lost.insert(id.0),
+                Some(_) => kept.insert(id.pod),
+                None => lost.insert(id.pod),
             };
             if report.message.is_empty() {
                 report.message.clone_from(&pod.record.message);
@@ -352,7 +374,9 @@ impl Kept {
 
     fn records(&self, pod: PodId) -> Vec<Record> {
         let jobs = self.jobs.lock();
-        let own = jobs.values().flat_map(|pods| pods.range((pod, None)..).take_while(|(id, _)| id.0 == pod));
+        let own = jobs
+            .values()
+            .flat_map(|pods| pods.range(FolderId::outputs(pod)..).take_while(|(id, _)| id.pod == pod));
         own.map(|(_, folder)| folder.record.clone()).collect()
     }
 
@@ -386,13 +410,13 @@ fn remove(path: &Path) {
     }
 }
 
-fn folder_name((pod, files): FolderId) -> String {
-    let suffix = match files {
-        None => "",
-        Some(Protected::FinalCheckpoint) => "-checkpoint",
-        Some(Protected::NamedFiles) => "-named",
+fn folder_name(id: FolderId) -> String {
+    let suffix = match id.files {
+        Files::Outputs => "",
+        Files::FinalCheckpoint => "-checkpoint",
+        Files::Named => "-named",
     };
-    format!("{}-{}{suffix}", pod.epoch.0, pod.serial)
+    format!("{}-{}{suffix}", id.pod.epoch.0, id.pod.serial)
 }
 
 fn record_name(id: FolderId) -> String {

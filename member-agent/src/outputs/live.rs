@@ -18,7 +18,7 @@ use muster_proto::federation::{StreamError, StreamErrorCode};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::changes::Wish;
+use super::changes::KeepRules;
 use super::live_curves::{LiveCurves, Source};
 use crate::answers::error;
 use crate::backend::{self, Backend, PodFolder};
@@ -45,7 +45,7 @@ struct Reader {
     slot: String,
     /// Set if the curves in its checkpoint folder are its own. All pods of a gang restore those of the first rank.
     checkpoint_path: Option<String>,
-    wish: Option<Wish>,
+    rules: Option<KeepRules>,
     sources: Option<Vec<Source>>,
     /// The source and the name there of each listed file that is not among the outputs.
     others: BTreeMap<String, (usize, PathBuf)>,
@@ -71,7 +71,7 @@ impl Readers {
                 pod: backend_id(view.attempt.uid, view.id, view.pod.index),
                 slot: spec.output_slot(&view.attempt.job.name, view.pod.index, &view.name()),
                 checkpoint_path: if is_first { checkpoint_path } else { None },
-                wish: Wish::of(view.attempt, cache).filter(|wish| wish.keep.has_files),
+                rules: KeepRules::of(view.attempt, cache).filter(|rules| rules.keep.has_files),
                 sources: None,
                 others: BTreeMap::new(),
                 curves: LiveCurves::default(),
@@ -157,11 +157,11 @@ impl Reader {
         if let Some(path) = &self.checkpoint_path {
             sources.push(source(self.open(PodFolder::Checkpoint).await?, path, Vec::new()));
         }
-        if let Some(wish) = &self.wish {
+        if let Some(rules) = &self.rules {
             sources.push(source(
-                self.open(PodFolder::Work(wish.pruning())).await?,
+                self.open(PodFolder::Work(rules.pruning())).await?,
                 "",
-                wish.list_original().await?,
+                rules.list_original().await?,
             ));
         }
         Ok(sources)

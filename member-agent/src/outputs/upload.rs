@@ -12,13 +12,13 @@ use futures::{FutureExt, TryStreamExt};
 use muster_api::files::{OriginDetails, OutputOrigin, PodPart, StoredTree, UploadRequest};
 use muster_files::{Content, Error, Progress, Rules, Scan};
 use muster_member_machine::EndReason;
-use muster_model::{ContentDigest, EventSeverity, JobFiles, JobInput, mutant};
+use muster_model::{ContentDigest, DesiredAttempt, EventSeverity, JobFiles, JobInput, mutant};
 use parking_lot::Mutex;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-use super::changes::Wish;
+use super::changes::{KeepRules, special_files};
 use super::draft;
 use crate::backend::{Backend, BackendError, LogOptions, PodId};
 use crate::data::Trees;
@@ -70,7 +70,7 @@ pub(super) struct Upload {
     /// Set if the member keeps the outputs after a success.
     pub(super) keeping: Option<Keeping>,
     /// Set if the job keeps its log, and perhaps the changed files of its working folder.
-    pub(super) wish: Option<Wish>,
+    pub(super) rules: Option<KeepRules>,
     pub(super) began: Instant,
 }
 
@@ -286,7 +286,7 @@ impl Upload {
             Err(error) => return Err(error.to_string()),
         }
         if is_empty && gaps.is_empty() && self.reason == EndReason::Completed {
-            if self.wish.is_some() {
+            if self.rules.is_some() {
                 self.store_log(log).boxed().await;
             }
             return Ok(gaps);
@@ -415,13 +415,27 @@ pub(super) fn free_log_name(is_taken: impl Fn(&str) -> bool) -> String {
     name
 }
 
-/// Returns a phrase on the entries that no tree can hold.
-pub(super) fn special_files(names: &[String]) -> Option<String> {
-    Some(format!(
-        "special files and links that leave the folder ({}), such as {}",
-        names.len(),
-        names.first()?
-    ))
+/// Identifies a pod to the hub.
+pub(super) fn origin(
+    attempt: &DesiredAttempt,
+    pod: muster_member_machine::PodId,
+    index: Option<u32>,
+    name: &str,
+) -> OutputOrigin {
+    let details = OriginDetails {
+        job_uid: attempt.job_uid().to_string(),
+        serial: pod.serial,
+        ..OriginDetails::default()
+    };
+    OutputOrigin {
+        kind: attempt.job.kind.as_str().to_owned(),
+        job: attempt.job.name.to_string(),
+        epoch: pod.epoch.0,
+        slot: attempt.spec.output_slot(&attempt.job.name, index, name),
+        pod: name.to_owned(),
+        exit_code: None,
+        details: Some(details),
+    }
 }
 
 async fn scan_of(folder: &Path) -> Result<Scan, Error> {

@@ -44,7 +44,7 @@ async fn upload(hub: &FakeHub, reason: EndReason, files: &[&str]) -> (Upload, Te
             container: None,
             folder,
             keeping: None,
-            wish: None,
+            rules: None,
             began: Instant::now(),
         },
         state,

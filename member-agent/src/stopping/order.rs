@@ -12,7 +12,9 @@ use std::collections::BTreeSet;
 use muster_model::mutant;
 
 use super::roles::Role;
-use super::table::OUTSIDE;
+
+/// The parent of a process that has entered this PID namespace from outside, as the command of an exec does.
+pub(super) const OUTSIDE: i32 = 0;
 
 /// One live process of a pod.
 #[derive(Clone, Copy, Debug)]

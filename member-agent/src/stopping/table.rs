@@ -5,12 +5,10 @@ use std::fs;
 
 use nix::sys::signal::Signal;
 
-use super::order::Process;
+use super::order::{OUTSIDE, Process};
 use super::roles::Role;
 use crate::shim::processes::all_processes;
 
-/// The parent of a process that has entered this PID namespace from outside, as the command of an exec does.
-pub(super) const OUTSIDE: i32 = 0;
 /// The words of a command line that can tell its role.
 const WORDS_MAX: usize = 8;
 

@@ -62,6 +62,7 @@ mod node;
 mod notebook;
 mod object_size;
 pub mod output;
+pub mod output_list;
 mod pick;
 mod pipeline;
 mod pipeline_steps;

@@ -40,6 +40,7 @@ mod fencing;
 mod files;
 #[cfg(test)]
 mod files_tests;
+mod files_volume;
 mod forward;
 mod gang;
 mod helper_calls;

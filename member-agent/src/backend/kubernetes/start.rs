@@ -13,8 +13,9 @@ use super::documents::names;
 use super::fenced::{forbidden, violates_pod_security};
 use super::fencing::{kept, with_user_of_image};
 use super::files::{
-    FolderCopy, KeeperUser, NO_IMAGE, add_files, cache, copies, has_loader, keepers, loads, request_storage,
+    FolderCopy, KeeperUser, add_files, cache, copies, has_loader, keepers, loads, request_storage,
 };
+use super::files_volume::NO_IMAGE;
 use super::gang::give_service;
 use super::inner::{Inner, target};
 use super::labels::POD;

@@ -11,8 +11,8 @@ use super::{JobPod, LogPart, Prefix, Prefixed};
 use crate::client::Api;
 use crate::exit::Failure;
 use crate::verbs::files;
+use crate::verbs::output_list::{index_of, list, order};
 use crate::verbs::pick::JobName;
-use crate::verbs::run::outputs::{index_of, list, order};
 use crate::verbs::screen::warn;
 
 /// The most that a member stores of a log.

@@ -9,10 +9,11 @@ use muster_model::result_path;
 
 use crate::client::Api;
 use crate::exit::Failure;
+use crate::verbs::output_list::index_of;
 use crate::verbs::pick::JobName;
 use crate::verbs::ranking::Ranking;
 use crate::verbs::run::metrics;
-use crate::verbs::run::outputs::{Outputs, index_of, read_job};
+use crate::verbs::run::outputs::{Outputs, read_job};
 use crate::verbs::screen::{harmless, warn};
 use crate::verbs::tracked_job::{check_outputs, outcome};
 

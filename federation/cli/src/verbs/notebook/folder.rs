@@ -12,7 +12,8 @@ use serde_json::Value;
 use super::pod::{Pod, READY, RUNTIME};
 use crate::exit::Failure;
 use crate::verbs::files::Bar;
-use crate::verbs::run::outputs::{Outputs, order, print_warnings};
+use crate::verbs::output_list::order;
+use crate::verbs::run::outputs::{Outputs, print_warnings};
 use crate::verbs::screen::{harmless, warn};
 use crate::verbs::tracked_job::{TrackedJob, missing_outputs};
 

@@ -8,8 +8,9 @@ use muster_api::files::PodPart;
 use muster_files::{Client, Error, read_file};
 use serde_json::{Map, Value};
 
-use super::outputs::{Outputs, index_of};
+use super::outputs::Outputs;
 use crate::verbs::grid::grid;
+use crate::verbs::output_list::index_of;
 use crate::verbs::screen::{harmless, warn};
 use muster_controller::manifests::indexes::Indexes;
 

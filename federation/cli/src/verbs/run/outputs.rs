@@ -27,6 +27,7 @@ use crate::exit::{Exit, Failure};
 use crate::verbs::files;
 use crate::verbs::hub::HubArgs;
 use crate::verbs::output::DataFormat;
+use crate::verbs::output_list::{index_of, list, order};
 use crate::verbs::pick::JobName;
 use crate::verbs::pipeline_steps;
 use crate::verbs::screen::{self, warn};
@@ -215,12 +216,6 @@ pub async fn read_job(api: &Api, name: &JobName) -> Result<Value, Failure> {
     if reply.status == StatusCode::NOT_FOUND { Ok(Value::Null) } else { reply.json() }
 }
 
-/// Returns the hub's list of the outputs under a job's name.
-pub async fn list(api: &Api, name: &JobName) -> Result<OutputList, Failure> {
-    let call = api.call(&routes::OUTPUTS).name(&name.namespace).name(&name.name);
-    Ok(call.query(name.kind.query()).ask().await?.into_typed())
-}
-
 fn stores_outputs(job: &Value) -> bool {
     keeps_files(job)
         || !matches!(
@@ -331,19 +326,8 @@ impl Outputs {
     }
 }
 
-/// Returns the pod's index, if its job has indexes.
-pub fn index_of(item: &PodOutput) -> Option<u32> {
-    // A Pod may be named like a number.
-    item.slot.parse().ok().filter(|_| item.slot != item.pod)
-}
-
 /// Keeps the successful or else the last pod of a job with one pod. Returns the others, the newest first.
 fn split_off_replaced(items: &mut Vec<PodOutput>) -> Vec<PodOutput> {
     items.sort_by_key(|item| Reverse((item.exit_code == Some(0), order(item))));
     items.split_off(items.len().min(1))
-}
-
-/// Returns a value that is greater for later pods. Outputs of older versions differ only in their times.
-pub fn order(item: &PodOutput) -> (u64, u32, String) {
-    (item.epoch, item.serial, item.tree.expires.clone())
 }

@@ -2,6 +2,7 @@
 
 pub mod caller;
 pub mod imports;
+pub mod lineage;
 pub mod manifests;
 mod results;
 pub mod versions;

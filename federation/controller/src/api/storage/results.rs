@@ -4,7 +4,7 @@ use muster_kubeapi::status::Status;
 use muster_model::{ContentDigest, DurationMs, Key, Lineage, TreePurpose, result_path};
 
 use super::caller::StoreCall;
-use super::versions::lineage_of;
+use super::lineage::lineage_of;
 use crate::api::http::refusal::invalid;
 use crate::store::{is_temporary, status_of};
 

@@ -1,29 +1,26 @@
 //! Makes a stored tree a version of a model. The hub reads its size and lineage itself, and apply checks its origin.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
 use muster_api::models::RegisterRequest;
 use muster_core::State;
 use muster_files::{Content, PackKey};
-use muster_kubeapi::kinds::render;
 use muster_kubeapi::status::{Reason, Status};
 use muster_kubeapi::validate::names;
 use muster_model::{
-    Added, Answer, Command, DataUse, Epoch, Key, Lineage, Model, ModelCommand, ModelContent, ModelMetric,
-    ModelStep, Object, Output, RegisterModel, Rejection, TreePurpose, kinds, level,
+    Added, Answer, Command, Key, Lineage, Model, ModelCommand, ModelContent, ModelMetric, ModelStep, Output,
+    RegisterModel, Rejection, TreePurpose, kinds, level,
 };
 
 use super::caller::{Caller, StoreCall};
+use super::lineage::lineage_of;
 use super::{manifests, results};
 use crate::api::http::call::{Call, check_level};
 use crate::api::http::refusal::{self, invalid};
 use crate::store::status_of;
 
 const ITEMS_MAX: usize = RegisterRequest::ITEMS_MAX;
-const IMAGES_MAX: usize = 8;
-const IMAGE_CHARS_MAX: usize = 256;
 
 /// Registers a version, and returns the model. Its newest version is the requested one.
 pub async fn register(call: &Call, key: &Key, request: &RegisterRequest) -> Result<Model, Status> {
@@ -81,13 +78,6 @@ pub async fn change(call: &Call, key: &Key, step: ModelStep) -> Result<Model, St
         Answer::Stored(object) => Ok(object.model().cloned().unwrap_or_default()),
         _ => Ok(Model::default()),
     }
-}
-
-/// Returns the datasets of a live attempt.
-pub fn inputs_of(state: &State, job: &Object, epoch: Epoch) -> Vec<DataUse> {
-    let attempts =
-        state.attempts_of(job).map(|(_, attempt)| attempt).filter(|attempt| attempt.epoch == epoch);
-    attempts.flat_map(|attempt| &attempt.assignment.data).map(|need| need.data.clone()).collect()
 }
 
 /// Refuses outputs that lack files, or that have nothing but the pod's log.
@@ -154,29 +144,4 @@ fn origin(
         (_, Some(run)) => lineage_of(&store.state, &Key::new(kinds::RUN, store.namespace, run)).map(Some),
         (_, None) => Ok(None),
     }
-}
-
-pub(super) fn lineage_of(state: &State, run: &Key) -> Result<Lineage, Status> {
-    let gone = || invalid("attempt", "its job was deleted; fetch the outputs, and register that folder");
-    let record = state.load(run).ok_or_else(gone)?;
-    let muster_model::Status::Run(run) = &record.status else { return Err(gone()) };
-    let object = state.load(&run.job).filter(|job| job.meta.uid == run.job_uid).ok_or_else(gone)?;
-    let spec = &object.job().ok_or_else(gone)?.spec;
-    // A Pod is its own template.
-    let places = if object.key.is(kinds::POD) { vec![""] } else { spec.templates() };
-    let body = render::body(&object);
-    let containers =
-        places.into_iter().filter_map(|place| body.pointer(place)?["spec"]["containers"].as_array());
-    let images: BTreeSet<&str> =
-        containers.flatten().filter_map(|container| container["image"].as_str()).collect();
-    let bounded = |image: &str| String::from_iter(image.chars().take(IMAGE_CHARS_MAX)).into();
-    Ok(Lineage {
-        job: run.job.clone(),
-        epoch: run.epoch,
-        member: run.cluster.clone(),
-        user: object.meta.creator.0.clone(),
-        images: images.into_iter().take(IMAGES_MAX).map(bounded).collect(),
-        workdir: spec.rules.files.as_ref().and_then(|files| files.workdir),
-        inputs: inputs_of(state, &object, run.epoch),
-    })
 }

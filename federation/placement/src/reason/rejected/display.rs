@@ -89,9 +89,7 @@ impl fmt::Display for Rejected {
             Rejected::Claim(problem) => write!(f, "{problem}"),
             Rejected::Drained { .. } => f.write_str("is drained"),
             Rejected::Cordoned => f.write_str("is cordoned"),
-            Rejected::KeepsCrashing(nodes) => {
-                write!(f, "has {} on which the job's pods keep crashing", count(*nodes as u64, "Node"))
-            }
+            Rejected::KeepsCrashing(nodes) => keeps_crashing(f, *nodes),
             Rejected::Quarantined(nodes) => write!(f, "has {} in quarantine", count(*nodes as u64, "Node")),
             Rejected::OldDriver { needed, nodes, found } => old_driver(f, *needed, *nodes, found),
             Rejected::AwaitsNodes(pool) => {
@@ -243,4 +241,8 @@ fn time_limit(f: &mut fmt::Formatter<'_>, duration: DurationMs, limit: DurationM
         Human(limit),
         Human(duration)
     )
+}
+
+fn keeps_crashing(f: &mut fmt::Formatter<'_>, nodes: usize) -> fmt::Result {
+    write!(f, "has {} on which the job's pods keep crashing", count(nodes as u64, "Node"))
 }

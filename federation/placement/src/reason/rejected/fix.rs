@@ -147,10 +147,7 @@ impl Rejected {
             Rejected::WaitsForSpot(_) => "wait, or set spec.spot to never to start now".to_owned(),
             Rejected::ZoneLost { until, .. } => format!("wait until {until}"),
             Rejected::Cordoned => "wait, or uncordon it".to_owned(),
-            Rejected::KeepsCrashing(_) => {
-                "wait for another Node, or repair those in `muster node health` and run `muster node release`"
-                    .to_owned()
-            }
+            Rejected::KeepsCrashing(_) => "wait, or repair them and run `muster node release`".to_owned(),
             Rejected::Quarantined(_) => "wait, or see the evidence in `muster node health`".to_owned(),
             Rejected::OldDriver { found, .. } => newer_driver(found),
             Rejected::AwaitsNodes(pool) => format!("wait, or see `muster burst why {pool}`"),

@@ -21,9 +21,7 @@ pub(super) use inputs::{
     FolderCopy, Source, checkpoint_folder, copies, outputs_folder, staging, work_folder,
 };
 pub(super) use state::{GIVEN_UP_SECONDS, Helpers, Stage};
-pub(super) use template::{
-    KeeperUser, NO_IMAGE, add_files, has_loader, keepers, loads, mount_folder, request_storage,
-};
+pub(super) use template::{KeeperUser, add_files, has_loader, keepers, loads, request_storage};
 
 /// The init container that waits until all folders have arrived.
 pub(super) const LOADER: &str = "muster-files";

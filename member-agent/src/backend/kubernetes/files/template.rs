@@ -12,14 +12,11 @@ use super::inputs::{FolderCopy, program_user};
 use super::{
     CHECKPOINT, COMMAND, FILES_PATH, KEEPER, LOADER, MARKERS_PATH, OUTPUT, OUTPUT_PATH, WORKDIR, WORKDIR_PATH,
 };
+use crate::backend::kubernetes::files_volume::{FILES_VOLUME, NO_IMAGE, mount_folder};
 use crate::backend::kubernetes::template_fields::{array, malformed, refused};
 use crate::backend::kubernetes::wrapper;
 use crate::backend::{BackendError, PodFiles, PodSpec, RefusalReason};
 
-/// Why a member has no helpers.
-pub(in super::super) const NO_IMAGE: &str = "its entry has no `fence` with an image for the helpers";
-
-const FILES_VOLUME: &str = "muster-files";
 const MARKERS_VOLUME: &str = "muster-markers";
 /// Smaller inputs request no storage, which a namespace's quota or LimitRange could refuse.
 const REQUESTED_BYTES_MIN: u64 = 16 << 20;
@@ -140,16 +137,6 @@ pub(in super::super) fn loads(pod: &Pod, copy: &FolderCopy) -> bool {
     inits
         .filter(|container| container.name == LOADER)
         .any(|loader| loader.args.iter().flatten().any(|name| *name == copy.name))
-}
-
-/// Mounts a folder of the volume for files.
-pub(in super::super) fn mount_folder(
-    program: &mut Map<String, Value>,
-    name: &str,
-    path: &str,
-) -> Result<(), BackendError> {
-    array(program, "volumeMounts")?.push(json!({"name": FILES_VOLUME, "mountPath": path, "subPath": name}));
-    Ok(())
 }
 
 fn no_image() -> BackendError {

@@ -6,7 +6,7 @@ use muster_model::Surroundings;
 use serde_json::{Map, Value, json};
 
 use super::{LOADER, Options};
-use crate::backend::kubernetes::files::{NO_IMAGE, mount_folder};
+use crate::backend::kubernetes::files_volume::{NO_IMAGE, mount_folder};
 use crate::backend::kubernetes::template_fields::array;
 use crate::backend::{BackendError, PodSpec};
 

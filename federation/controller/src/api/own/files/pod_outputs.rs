@@ -20,8 +20,8 @@ use muster_model::{
 use crate::api::http::call::{check_level, parsed};
 use crate::api::http::refusal::invalid;
 use crate::api::storage::caller::{StoreCall, forbidden, json};
+use crate::api::storage::lineage::inputs_of;
 use crate::api::storage::manifests;
-use crate::api::storage::versions::inputs_of;
 
 const NO_ROOM: u16 = 507;
 const GONE: u16 = 410;
