@@ -26,12 +26,14 @@ class Regression(lightning.LightningModule):  # type: ignore[misc]
 lightning.seed_everything(1)
 model = Regression()
 batches = DataLoader(torch.randn(160, 8), batch_size=8)
-saves = ModelCheckpoint("out", monitor="loss", save_last=True)
+best = ModelCheckpoint("out", monitor="loss")
+# A callback with a monitor would write last.ckpt only when the loss improves.
+recent = ModelCheckpoint("out", filename="recent-{epoch}", save_last=True)
 nodes = int(os.environ.get("MUSTER_WORLD_SIZE", "1"))
 
-trainer = lightning.Trainer(max_epochs=40, num_nodes=nodes, callbacks=[saves], enable_progress_bar=False)
+trainer = lightning.Trainer(max_epochs=40, num_nodes=nodes, callbacks=[best, recent], enable_progress_bar=False)
 trainer.fit(model, batches, ckpt_path="last")
 if trainer.is_global_zero:
     os.makedirs("out/final", exist_ok=True)
     save_model(model, "out/final/model.safetensors")
-    save_model(Regression.load_from_checkpoint(saves.best_model_path), "out/final/best.safetensors")
+    save_model(Regression.load_from_checkpoint(best.best_model_path), "out/final/best.safetensors")

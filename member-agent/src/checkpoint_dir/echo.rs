@@ -10,8 +10,9 @@ use std::path::{Path, PathBuf};
 use muster_files::live::Change;
 use muster_files::{Content, Entry};
 
-use super::formats::{is_step, lasting_name, numbers, own_name, series};
+use super::formats::{FORMATS, is_among, is_step, lasting_name, numbers, own_name, series};
 use super::merge::Contents;
+use super::saves::is_marker;
 
 /// One pod's folder.
 pub(super) struct Disk<'a> {
@@ -57,6 +58,26 @@ pub(super) fn find(pods: &[Disk<'_>], is_done: impl Fn(&Disk<'_>, &Path) -> bool
         }
     }
     echo
+}
+
+/// Finds the other ranks' files of a save that the first rank has removed without writing a later one, as the Trainer
+/// does at its end. The programs must have exited, because a save that the first rank has yet to begin looks the same.
+pub(super) fn leftovers(pods: &[Disk<'_>]) -> Vec<(usize, Change)> {
+    let Some(first) = pods.first() else { return Vec::new() };
+    let has_marker =
+        |pod: &Disk<'_>, save: &Path| pod.now.within(save).any(|entry| is_marker(&entry.name, None));
+    let saves =
+        first.now.folders().filter(|folder| FORMATS.iter().any(|format| is_among(format.folders, folder)));
+    let marked_series: BTreeSet<PathBuf> = saves.filter(|save| has_marker(first, save)).map(series).collect();
+    let mut changes = Vec::new();
+    for (position, pod) in pods.iter().enumerate() {
+        for folder in pod.now.folders().filter(|folder| !first.now.has_name(folder)) {
+            if marked_series.contains(&series(folder)) && !has_marker(pod, folder) {
+                changes.push((position, Change::Remove(folder.to_owned())));
+            }
+        }
+    }
+    changes
 }
 
 impl Disk<'_> {

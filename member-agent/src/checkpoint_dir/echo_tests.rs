@@ -2,7 +2,7 @@
 
 use muster_files::live::Change;
 
-use super::echo::{Disk, find};
+use super::echo::{Disk, find, leftovers};
 use super::judge_tests::contents;
 
 /// Each row has the pods at the last look, the pods now, and what the second pod has to do.
@@ -62,4 +62,15 @@ fn a_renamed_save_takes_the_shards_of_all_pods() {
         [" | tmp/b@1", "step-5/a@1 | tmp/b@1", "1: mv tmp step-5"],
         ["last/a@1 | last/b@1", "last/a@2 | last.tmp/b@2 last/b@1", "wait for last"],
     ]);
+}
+
+#[test]
+fn the_newest_save_goes_from_all_pods_if_the_trainer_removes_it_at_its_end() {
+    let all = [
+        "checkpoint-1/trainer_state.json@1",
+        "checkpoint-1/rng_1@1 checkpoint-2/rng_1@2 checkpoint-3/trainer_state.json@3 own/checkpoint-2/w@2",
+    ]
+    .map(contents);
+    let disks = Vec::from_iter(all.iter().map(|now| Disk { now, before: now }));
+    assert_eq!(leftovers(&disks), [(1, Change::Remove("checkpoint-2".into()))]);
 }

@@ -20,6 +20,7 @@ use crate::file_tree::blocking;
 
 /// The pods whose folders are listed at a time.
 const LISTS_MAX: usize = 32;
+/// How often one look repeats changes and lists the folders again.
 const ROUNDS_MAX: usize = 3;
 
 /// The open folders of one slot.
@@ -91,7 +92,12 @@ impl Folders {
         for ((source, _), now) in pods.iter().zip(&all) {
             disks.push(Disk { now, before: self.before.get(&source.pod).unwrap_or(&source.restored) });
         }
-        echo::find(&disks, |disk: &Disk<'_>, folder: &Path| are_done || disk.is_unchanged(folder))
+        let mut echo =
+            echo::find(&disks, |disk: &Disk<'_>, folder: &Path| are_done || disk.is_unchanged(folder));
+        if are_done && echo.changes.is_empty() {
+            echo.changes = echo::leftovers(&disks);
+        }
+        echo
     }
 
     async fn list_all(&mut self, roster: &Roster) -> Result<Vec<(Source, Listing)>, Error> {

@@ -18,10 +18,13 @@ pub(super) struct Format {
     pub pointer: Option<&'static str>,
     /// Entries that it renames or removes when the save is complete.
     pub unfinished: &'static [&'static str],
+    /// Groups of files in one folder, in the order in which it writes them. Any group may be absent. A save that is
+    /// overwritten in place has all of its names throughout, so only this order tells that it is half done.
+    pub order: &'static [&'static [&'static str]],
 }
 
 const NOTHING: Format =
-    Format { folders: &[], files: &[], signs: &[], markers: &[], pointer: None, unfinished: &[] };
+    Format { folders: &[], files: &[], signs: &[], markers: &[], pointer: None, unfinished: &[], order: &[] };
 
 pub(super) const FORMATS: [Format; 6] = [
     // Hugging Face: the Trainer and accelerate.
@@ -30,6 +33,11 @@ pub(super) const FORMATS: [Format; 6] = [
         signs: &["training_args.bin", "pytorch_model_fsdp*"],
         markers: &["trainer_state.json", "random_states_0.pkl"],
         unfinished: &["tmp-checkpoint-#", "checkpoint-is-incomplete.txt"],
+        order: &[
+            &["model*.safetensors", "pytorch_model*.bin", "optimizer*.bin"],
+            &["random_states_0.pkl"],
+            &["custom_checkpoint_#.pkl"],
+        ],
         ..NOTHING
     },
     // Lightning, and NeMo on top of it.
@@ -38,8 +46,13 @@ pub(super) const FORMATS: [Format; 6] = [
         unfinished: &["*-unfinished"],
         ..NOTHING
     },
-    // torch.distributed.checkpoint, which torchtitan and FSDP use.
-    Format { signs: &["*.distcp"], markers: &[".metadata"], ..NOTHING },
+    // torch.distributed.checkpoint, which torchtitan and FSDP use. Lightning adds `meta.pt`.
+    Format {
+        signs: &["*.distcp"],
+        markers: &[".metadata"],
+        order: &[&[".metadata"], &["meta.pt"]],
+        ..NOTHING
+    },
     // DeepSpeed.
     Format { signs: &["*_model_states.pt", "*_optim_states.pt"], pointer: Some("latest"), ..NOTHING },
     // Megatron.
@@ -54,6 +67,8 @@ pub(super) const FORMATS: [Format; 6] = [
 
 /// The extension of the files that form one of Lightning's saves.
 pub(super) const SAVE_EXTENSION: &str = "ckpt";
+/// The names of the save from which Lightning resumes. It is written after the best save, and has that one's path.
+pub(super) const LAST_SAVES: [&str; 2] = ["last.ckpt", "last-v#.ckpt"];
 /// The words before the number in the name of a save.
 const STEP_WORDS: [&str; 8] = ["checkpoint", "chkpt", "ckpt", "step", "steps", "iter", "iteration", "epoch"];
 /// The words by which a name says that its folder is about to be renamed.

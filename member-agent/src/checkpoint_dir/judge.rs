@@ -10,11 +10,11 @@ use muster_files::{Content, Entry};
 use muster_model::mutant;
 
 use super::formats::{
-    FORMATS, SAVE_EXTENSION, is_among, is_event_file, is_log, is_settings, numbers, series,
+    FORMATS, LAST_SAVES, SAVE_EXTENSION, is_among, is_event_file, is_log, is_settings, numbers, series,
 };
 use super::merge::{Contents, Held};
 use super::parts::{Kind, Part, divide, join};
-use super::saves::{self, Standing, follows, has_stale_marker};
+use super::saves::{self, Standing, follows, has_stale_marker, is_out_of_order};
 
 /// The state of the programs at a look.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -141,14 +141,16 @@ impl Judge {
         let mut confirmed = BTreeSet::new();
         for part in &chosen.parts {
             let has_changed = match later.get(&*part.name) {
-                Some(later) => {
-                    part.is_save()
-                        && without_begun_files((*later).clone()).fingerprint() != part.fingerprint()
+                // Each of Lightning's files is whole by its own content, but the first look may have come between
+                // the best save and the last one.
+                Some(later) if part.kind == Kind::Files => {
+                    let version = |part: &Part| part.last_save().map(|last| last.versions);
+                    !part.ends_with_last_save() && version(later) != version(part)
                 }
+                Some(later) => part.is_save() && later.fingerprint() != part.fingerprint(),
                 None => part.kind == Kind::Plain,
             };
-            // Each of Lightning's files is whole by its own content.
-            let has_changed = has_changed && part.kind != Kind::Files && !mutant!(changed_folders_are_stored);
+            let has_changed = has_changed && !mutant!(changed_folders_are_stored);
             if !has_changed && !part.files().any(|held| unsent.contains(held.name())) {
                 confirmed.insert(&*part.name);
             }
@@ -178,6 +180,9 @@ impl Judge {
                 choice.parts.push(part.clone());
             } else if part.kind == Kind::Plain {
                 return Err(if self.is_new(part) { changing(part) } else { Obstacle::NothingNew });
+            } else if part.is_save() && is_among(&LAST_SAVES, &part.name) {
+                // Its stored version may name a best save that Lightning has removed since.
+                return Err(changing(part));
             } else {
                 choice.carried.extend(self.stored_version(part));
                 choice.lacks_others |= part.kind == Kind::Other;
@@ -271,12 +276,16 @@ impl<'a> Verdicts<'a> {
         if part.kind == Kind::Other && FORMATS.iter().any(|format| is_among(format.unfinished, &part.name)) {
             return true;
         }
-        if self.judge.marker.is_none() && !part.markers().is_empty() && has_stale_marker(&part.entries) {
+        let is_of_a_format = self.judge.marker.is_none() && !part.markers().is_empty();
+        if is_of_a_format && (has_stale_marker(&part.entries) || is_out_of_order(&part.entries)) {
             return self.is_copy_of_a_save(part);
         }
         let is_intact =
             !part.files().any(|held| held.glimpse.is_cut_off) || mutant!(cut_off_files_are_stored);
+        // The Trainer may pause for longer than the settle time while it gathers the weights of its first save.
+        let is_begun = (has_cut_off_weights(part) || part.lacks_shards()) && self.has_doubtful_save(part);
         match self.evidence {
+            Evidence::Running(_) | Evidence::Stopping(_) if is_begun => false,
             Evidence::Running(now) => {
                 self.has_settled(part, now) || (is_intact && self.is_sealed_early(part))
             }
@@ -331,7 +340,9 @@ impl<'a> Verdicts<'a> {
         let ends_with = |marker: &&Held| follows(marker, part.files());
         match &part.kind {
             Kind::Files => {
-                part.files().all(|held| held.glimpse.is_read || self.judge.stored.has(held.entry()))
+                let are_known =
+                    part.files().all(|held| held.glimpse.is_read || self.judge.stored.has(held.entry()));
+                are_known && (part.last_save().is_none() || part.ends_with_last_save())
             }
             Kind::Save(Standing::Marked(names)) => {
                 let markers: Vec<&Held> =
@@ -391,6 +402,11 @@ fn without_begun_files(mut part: Part) -> Part {
         part.entries.retain(|held| !held.glimpse.is_cut_off || is_reused(held.name()));
     }
     part
+}
+
+/// An empty file of another kind also counts as cut off, but a program may leave one for good.
+fn has_cut_off_weights(part: &Part) -> bool {
+    part.files().any(|held| held.glimpse.is_cut_off && is_among(&["*.safetensors"], held.name()))
 }
 
 fn changing(part: &Part) -> Obstacle {

@@ -252,6 +252,14 @@ fn a_save_that_is_being_overwritten_keeps_its_stored_version() {
         ["a/.metadata@1 a/x.distcp@1", "a/.metadata@1 a/x.distcp@2", "Changing(a/x.distcp)"]
             .map(str::to_owned),
         ["last-v1.ckpt@1", "epoch=5.ckpt@8 last-v1.ckpt@9!", "Changing(last-v1.ckpt)"].map(str::to_owned),
+        [
+            "s/model.safetensors@1 s/random_states_0.pkl@3",
+            "s/model.safetensors@4 s/random_states_0.pkl@3",
+            "Changing(s/model.safetensors)",
+        ]
+        .map(str::to_owned),
+        ["s/.metadata@2 s/meta.pt@3", "s/.metadata@5 s/meta.pt@3", "Changing(s/.metadata)"]
+            .map(str::to_owned),
     ];
     for [stored, now, verdict] in &rows {
         check_end(None, Evidence::Killed, &[[stored, now, verdict]]);
@@ -262,6 +270,40 @@ fn a_save_that_is_being_overwritten_keeps_its_stored_version() {
         &[
             [&rows[0][0], &rows[0][1], "", &rows[0][2]],
             ["", "copy/.metadata@1 copy/x.distcp@2", "", "copy/.metadata@1 copy/x.distcp@2"],
+        ],
+    );
+}
+
+#[test]
+fn lightnings_last_save_is_stored_with_the_best_one_that_it_names() {
+    let stored = "epoch=0.ckpt@1 last.ckpt@2";
+    let between = "epoch=1.ckpt@3 last.ckpt@2";
+    let after = "epoch=1.ckpt@3 last.ckpt@4";
+    check(None, &[[stored, stored, between, "Changing(epoch=1.ckpt)"], [stored, between, after, after]]);
+    check_end(
+        None,
+        Evidence::Killed,
+        &[
+            [stored, between, "Changing(epoch=1.ckpt)"],
+            [
+                "epoch=0.ckpt/.metadata@1 last.ckpt/.metadata@2",
+                "epoch=1.ckpt/.metadata@3 last.ckpt/.metadata@2 last.ckpt/a.distcp@4",
+                "Changing(last.ckpt/a.distcp)",
+            ],
+        ],
+    );
+}
+
+#[test]
+fn a_pause_within_the_trainers_first_save_makes_no_checkpoint() {
+    let shard = "checkpoint-5/model-1-of-2.safetensors";
+    let indexed = format!("{shard}@1 checkpoint-5/model.safetensors.index.json@2");
+    check(
+        None,
+        &[
+            ["", "checkpoint-5/model.safetensors@2!", "", "Changing(checkpoint-5/model.safetensors)"],
+            ["", &format!("{shard}@1"), "", &format!("Changing({shard})")],
+            ["", &indexed, "", &indexed],
         ],
     );
 }
@@ -322,6 +364,9 @@ fn a_part_that_changed_during_its_upload_is_not_stored() {
     for (marker, before, unsent, after, verdict) in [
         (None, "a@2 b@1", "", "a@2 b@3", "Changing(a)"),
         (None, "a@1", "", "a@1 b@2", "Changing(a)"),
+        (None, "e=1.ckpt@3 last.ckpt@2", "", "e=1.ckpt@3 last.ckpt@4", "Changing(e=1.ckpt)"),
+        (None, "e=1.ckpt@3", "", "e=1.ckpt@3 last.ckpt@4", "Changing(e=1.ckpt)"),
+        (None, "e=1.ckpt@3 last.ckpt@4", "", "e=2.ckpt@5 last.ckpt@6", "e=1.ckpt@3 last.ckpt@4"),
         (Some("ok"), "1/ok@1 2/ok@2", "", "3/ok@3", "1/ok@1 2/ok@2"),
         (Some("ok"), "1/ok@1 2/ok@2", "1/ok", "2/ok@2 3/ok@3", "2/ok@2"),
         (Some("ok"), "1/ok@1 2/ok@2", "", "1/ok@1 2/ok@2 2/w@3", "1/ok@1"),

@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use muster_files::Content;
 use muster_model::mutant;
 
-use super::formats::{FORMATS, SAVE_EXTENSION, is_among, numbers, own_name, series};
+use super::formats::{FORMATS, LAST_SAVES, SAVE_EXTENSION, is_among, numbers, own_name, series};
 use super::merge::Held;
-use super::saves::{Saves, Standing};
+use super::saves::{Saves, Standing, follows};
 
 /// Entries that are judged together.
 #[derive(Clone, Debug)]
@@ -119,6 +119,26 @@ impl Part {
 
     pub fn newest(&self) -> Option<&Held> {
         self.files().max_by_key(|held| held.entry().modified())
+    }
+
+    /// Returns the file from which Lightning would resume.
+    pub fn last_save(&self) -> Option<&Held> {
+        let candidates = self.files().filter(|held| is_among(&LAST_SAVES, held.name()));
+        candidates.max_by_key(|held| (held.is_written, held.entry().modified()))
+    }
+
+    /// Whether Lightning wrote its last save after all the others, so that the best one that it names is here.
+    pub fn ends_with_last_save(&self) -> bool {
+        self.last_save().is_some_and(|last| follows(last, self.files()))
+    }
+
+    /// Whether it has shards of a Hugging Face model without their index, which is written after them.
+    pub fn lacks_shards(&self) -> bool {
+        let mut shards = self.files().filter(|held| is_among(&["model-#-of-#.safetensors"], held.name()));
+        shards.any(|shard| {
+            let index = shard.name().with_file_name("model.safetensors.index.json");
+            self.entries.binary_search_by(|held| held.name().cmp(&index)).is_err()
+        })
     }
 
     /// Whether it is a save that its format calls complete.

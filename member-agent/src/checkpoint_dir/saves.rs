@@ -63,7 +63,7 @@ pub(super) fn within<'a>(merged: &'a [Held], folder: &Path) -> &'a [Held] {
     &merged[start..start + count]
 }
 
-fn is_marker(name: &Path, marker: Option<&Path>) -> bool {
+pub(super) fn is_marker(name: &Path, marker: Option<&Path>) -> bool {
     match marker {
         Some(marker) => name.ends_with(marker),
         None => FORMATS.iter().any(|format| is_among(format.markers, name)),
@@ -149,6 +149,18 @@ pub(super) fn has_stale_marker(entries: &[Held]) -> bool {
             let beside = format.markers.iter().map(|marker| sign.name().with_file_name(marker));
             let mut markers = beside.filter_map(|name| entries.iter().find(|held| held.name() == name));
             !markers.any(|marker| follows(marker, within(entries, sign.name())))
+        })
+    })
+}
+
+/// Whether a file of a save is older than one that its trainer writes before it.
+pub(super) fn is_out_of_order(entries: &[Held]) -> bool {
+    let mut steps = FORMATS.iter().flat_map(|format| format.order.windows(2));
+    steps.any(|step| {
+        let mut later = entries.iter().filter(|held| is_among(step[1], held.name()));
+        later.any(|later| {
+            let beside = entries.iter().filter(|held| held.name().parent() == later.name().parent());
+            !follows(later, beside.filter(|held| is_among(step[0], held.name())))
         })
     })
 }

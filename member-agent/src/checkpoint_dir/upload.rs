@@ -269,7 +269,8 @@ impl Uploader {
         let contested = choice.parts.iter().flat_map(Part::files).find(|held| held.is_contested);
         let message = match (contested, left_out.find(|name| !is_log(Path::new(name)))) {
             (Some(held), _) => format!(
-                "Several pods wrote {:?}, and only the last copy is kept; if they differ, put the rank into the name",
+                "Several pods wrote {:?}, and only the last copy is kept. If each pod trains alone, start the program \
+                 with torchrun; if the copies are meant to differ, put the rank into the name",
                 held.name()
             ),
             (None, Some(name)) => {

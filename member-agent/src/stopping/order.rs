@@ -75,9 +75,10 @@ impl StopOrder {
     fn reach_all(&mut self, table: &[Process], due: &mut Vec<i32>) {
         let signalled_before = self.signalled.clone();
         for process in table {
-            let parent = table.iter().find(|parent| parent.pid == process.parent);
-            let is_forwarded = parent
-                .is_some_and(|it| it.role == Role::Forwarder && signalled_before.contains(&identity(it)));
+            let parent = parent_of(table, process);
+            let ancestors = std::iter::successors(parent, |child| parent_of(table, child));
+            let mut forwarders = ancestors.take_while(|ancestor| ancestor.role == Role::Forwarder);
+            let is_forwarded = forwarders.any(|forwarder| signalled_before.contains(&identity(forwarder)));
             let is_spared = process.role == Role::Filter
                 || is_spoiler(table, process)
                 || (is_forwarded && process.handles_sigterm);
@@ -125,9 +126,19 @@ fn is_cut_off(table: &[Process], process: &Process) -> bool {
     }
 }
 
-/// Such a launcher gets the signal only while it has no commands.
+/// Whether the commands of a launcher get the signal in its place. That includes the `uv` of `uv run accelerate launch`,
+/// which would pass it on to accelerate. A launcher without commands gets the signal itself.
 fn is_spoiler(table: &[Process], process: &Process) -> bool {
-    process.role == Role::Spoiler && children(table, process.pid).next().is_some()
+    let mut commands = children(table, process.pid);
+    match process.role {
+        Role::Spoiler => commands.next().is_some(),
+        Role::Forwarder => commands.any(|command| is_spoiler(table, command)),
+        _ => false,
+    }
+}
+
+fn parent_of<'a>(table: &'a [Process], child: &Process) -> Option<&'a Process> {
+    table.iter().find(|process| process.pid == child.parent)
 }
 
 fn children(table: &[Process], parent: i32) -> impl Iterator<Item = &Process> {

@@ -60,6 +60,14 @@ fn each_rank_gets_one_signal_and_the_whole_grace_period() {
 }
 
 #[test]
+fn launchers_are_known_behind_uv() {
+    let accelerate = "2<1 uv run!, 3<2 python -m accelerate.commands.launch!, 4<3 python t.py!";
+    check(&[(0, accelerate, &[4]), (HALFWAY_MS, accelerate, &[])]);
+    let torchrun = "2<1 uv run!, 3<2 python /bin/torchrun!, 4<3 python t.py!";
+    check(&[(0, torchrun, &[2]), (HALFWAY_MS, torchrun, &[])]);
+}
+
+#[test]
 fn a_trap_that_outlasts_half_the_grace_period_is_killed() {
     let mut order = StopOrder::new(1, HALFWAY_MS);
     order.step(&table("2<1 sh!, 3<2 sleep"), 0);

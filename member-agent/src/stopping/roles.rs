@@ -17,7 +17,15 @@ const FORWARDERS: [&str; 9] = [
 ];
 /// Launchers that ruin a save when they get the signal: accelerate kills its program after 5 s, and DeepSpeed waits for
 /// one rank before it signals the next.
-const SPOILERS: [&str; 3] = ["accelerate", "deepspeed", "deepspeed.launcher.launch"];
+const SPOILERS: [&str; 7] = [
+    "accelerate",
+    "accelerate-launch",
+    "accelerate.commands.launch",
+    "deepspeed",
+    "deepspeed.launcher.launch",
+    "deepspeed.launcher.runner",
+    "ds",
+];
 /// Other programs that only start others.
 const LAUNCHERS: [&str; 8] = ["conda", "make", "mamba", "micromamba", "pixi", "sudo", "time", "xargs"];
 /// Programs that pass a log on if they read a pipe, as in `python train.py | tee train.log`.
