@@ -15,6 +15,7 @@ mod logins;
 mod pull;
 mod registry;
 mod resolve;
+mod sparse;
 mod store;
 mod unpack;
 

@@ -23,6 +23,8 @@ use nix::unistd::{fchown, fchownat, linkat, symlinkat};
 use serde::{Deserialize, Serialize};
 use tar::{Entry, EntryType, Header};
 
+use crate::sparse::{Sparse, TAR_BLOCK_BYTES};
+
 const WHITEOUT: &[u8] = b".wh.";
 const OPAQUE: &str = ".wh..wh..opq";
 /// Each entry is counted in whole blocks, so that a flood of empty files reaches the limit too.
@@ -59,17 +61,23 @@ pub(crate) fn unpack(
     let jail = Jail::open(folder)?;
     let mut unpacker =
         Unpacker { folder, jail, user_ids, result: Unpacked::default(), buffer: vec![0; BUFFER_BYTES] };
-    let allowance = Cell::new(HEADER_BYTES_MAX);
-    let mut archive = tar::Archive::new(Rationed { inner: decompressed(layer)?, allowance: &allowance });
+    let meter = Meter::default();
+    meter.expect_headers();
+    let mut archive = tar::Archive::new(Metered { inner: decompressed(layer)?, meter: &meter });
     for entry in archive.entries()? {
         let mut entry = entry?;
-        let path = entry.path()?.into_owned();
-        take_room(entry.size().div_ceil(BLOCK_BYTES).max(1).saturating_mul(BLOCK_BYTES))?;
-        allowance.set(entry.size().saturating_add(HEADER_BYTES_MAX));
-        let folders = unpacker.add(&path, &mut entry).with_context(|| path.display().to_string())?;
+        let listed = entry.path()?.into_owned();
+        let sparse = Sparse::of(&mut entry).with_context(|| listed.display().to_string())?;
+        let path = sparse.as_ref().and_then(|sparse| sparse.name.clone()).unwrap_or(listed);
+        // Holes take no room, but each run may begin and end within a block.
+        let partial_blocks = sparse.as_ref().map_or(0, |sparse| 2 * sparse.runs.len() as u64);
+        let blocks = entry.size().div_ceil(BLOCK_BYTES).max(1) + partial_blocks;
+        take_room(blocks.saturating_mul(BLOCK_BYTES))?;
+        meter.allowance.set(entry.size().saturating_add(HEADER_BYTES_MAX));
+        let folders = unpacker.add(&path, &mut entry, sparse).with_context(|| path.display().to_string())?;
         take_room(folders as u64 * BLOCK_BYTES)?;
         io::copy(&mut entry, &mut io::sink())?;
-        allowance.set(HEADER_BYTES_MAX);
+        meter.expect_headers();
     }
     Ok(unpacker.result)
 }
@@ -91,7 +99,12 @@ fn decompressed<'a>(layer: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
 
 impl Unpacker<'_> {
     /// Returns the number of folders that the entry implies.
-    fn add(&mut self, path: &Path, entry: &mut Entry<'_, impl Read>) -> Result<usize> {
+    fn add(
+        &mut self,
+        path: &Path,
+        entry: &mut Entry<'_, impl Read>,
+        sparse: Option<Sparse>,
+    ) -> Result<usize> {
         let mut place = self.jail.resolve(path, LastLink::Keep, Parents::Create(0o755))?;
         let created = place.created.len();
         let room = IMPLIED_MAX.saturating_sub(self.result.implied.len());
@@ -106,13 +119,22 @@ impl Unpacker<'_> {
             ensure!(!["", ".", ".."].map(OsStr::new).contains(&&*name), "it deletes no file");
             hide(&Place { name, ..place })?;
         } else if place.name != "." {
-            self.create(&place, entry)?;
+            self.create(&place, entry, sparse)?;
         }
         Ok(created)
     }
 
-    fn create(&mut self, place: &Place, entry: &mut Entry<'_, impl Read>) -> Result<()> {
-        let header = entry.header().clone();
+    fn create(
+        &mut self,
+        place: &Place,
+        entry: &mut Entry<'_, impl Read>,
+        sparse: Option<Sparse>,
+    ) -> Result<()> {
+        let mut header = entry.header().clone();
+        // The oldest format has no type for folders, and marks them with a slash.
+        if header.entry_type().is_file() && entry.size() == 0 && entry.path_bytes().ends_with(b"/") {
+            header.set_entry_type(EntryType::Directory);
+        }
         let kind = header.entry_type();
         if kind == EntryType::XGlobalHeader {
             return Ok(());
@@ -143,13 +165,22 @@ impl Unpacker<'_> {
                 mknodat(&place.parent, name, SFlag::S_IFIFO, Mode::S_IRWXU, 0)?;
                 place.open(OFlag::O_NONBLOCK)?
             }
-            _ => self.write(place, entry)?,
+            _ => self.write(place, entry, sparse)?,
         };
         self.set_attributes(&file, &header)
     }
 
-    fn write(&mut self, place: &Place, entry: &mut Entry<'_, impl Read>) -> Result<OwnedFd> {
+    fn write(
+        &mut self,
+        place: &Place,
+        entry: &mut Entry<'_, impl Read>,
+        sparse: Option<Sparse>,
+    ) -> Result<OwnedFd> {
         let mut file = File::from(place.open(OFlag::O_WRONLY | OFlag::O_CREAT | OFlag::O_EXCL)?);
+        if let Some(sparse) = sparse {
+            sparse.write(entry, &mut file)?;
+            return Ok(file.into());
+        }
         let mut left = entry.size();
         while left > 0 {
             let length = entry.read(&mut self.buffer)?;
@@ -238,17 +269,41 @@ fn make_opaque(folder: &OwnedFd) -> io::Result<()> {
     Ok(Errno::result(answer).map(drop)?)
 }
 
-/// Fails when more is read than allowed.
-struct Rationed<'a, R> {
-    inner: R,
-    allowance: &'a Cell<u64>,
+/// The progress through an archive, which its reader shares with the loop over its entries.
+#[derive(Default)]
+struct Meter {
+    position: Cell<u64>,
+    /// The bytes that may still be read for this entry.
+    allowance: Cell<u64>,
+    /// The end of the padding after the last complete entry.
+    padding_end: Cell<u64>,
 }
 
-impl<R: Read> Read for Rationed<'_, R> {
+/// Fails when more is read than allowed, and supplies the padding that some tools leave out after their last file.
+struct Metered<'a, R> {
+    inner: R,
+    meter: &'a Meter,
+}
+
+impl Meter {
+    /// Notes that an entry's data has ended, so that only its padding and the next headers follow.
+    fn expect_headers(&self) {
+        self.allowance.set(HEADER_BYTES_MAX);
+        self.padding_end.set(self.position.get().next_multiple_of(TAR_BLOCK_BYTES));
+    }
+}
+
+impl<R: Read> Read for Metered<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let length = self.inner.read(buffer)?;
-        let left = self.allowance.get().checked_sub(length as u64);
-        self.allowance.set(left.ok_or_else(|| io::Error::other("an entry has more than 1 MiB of headers"))?);
+        let Meter { position, allowance, padding_end } = self.meter;
+        let mut length = self.inner.read(buffer)?;
+        if length == 0 {
+            let missing = padding_end.get().saturating_sub(position.get());
+            length = io::repeat(0).take(missing).read(buffer)?;
+        }
+        position.set(position.get() + length as u64);
+        let left = allowance.get().checked_sub(length as u64);
+        allowance.set(left.ok_or_else(|| io::Error::other("an entry has more than 1 MiB of headers"))?);
         Ok(length)
     }
 }

@@ -2,9 +2,10 @@
 
 use std::fs;
 use std::io::Write;
-use std::os::unix::fs::{FileTypeExt, MetadataExt};
+use std::os::unix::fs::{FileExt, FileTypeExt, MetadataExt};
+use std::process::Command;
 
-use tar::EntryType::{Char, Directory, GNULongName, Link, Regular, Symlink};
+use tar::EntryType::{Char, Directory, GNULongName, Link, Regular, Symlink, XHeader};
 
 use crate::registry::layer;
 use crate::{World, top_layer};
@@ -93,4 +94,57 @@ async fn empty_files_count_towards_the_limit() {
     assert!(
         world.push_and_pull("1", &[layer(&flood)]).await.is_err_and(|reason| reason.contains("does not fit"))
     );
+}
+
+#[tokio::test]
+async fn sparse_files_of_gnu_tar_keep_their_name_and_content() {
+    let world = World::new().await;
+    let original = world.folder.path().join("table");
+    let file = fs::File::create(&original).unwrap();
+    // The file is larger than the cache, and its map longer than a block.
+    file.set_len(8 << 20).unwrap();
+    for run in 1..50 {
+        file.write_all_at(format!("run {run}").as_bytes(), run << 17).unwrap();
+    }
+    for version in ["0.0", "0.1", "1.0"] {
+        let mut tar = Command::new("tar");
+        tar.args(["-c", "--format=pax", "--sparse-version", version, "table"]);
+        let archive = tar.current_dir(&world.folder).output().unwrap().stdout;
+        let image = world.push_and_pull(version, &[archive]).await.unwrap();
+        let unpacked = fs::read(top_layer(&image).join("table")).unwrap();
+        assert!(unpacked == fs::read(&original).unwrap(), "{version}");
+        assert_eq!(top_layer(&image).read_dir().unwrap().count(), 1, "{version}");
+    }
+}
+
+#[tokio::test]
+async fn a_wrong_sparse_map_fails_the_pull() {
+    let world = World::new().await;
+    for (map, expected) in [
+        ("0,2,1,2", "overlap"),
+        ("0,2,8,2", "beyond its size"),
+        ("0,2,4,3", "less data"),
+        ("0,2,4,1", "more data"),
+        ("0,2,444", "without a length"),
+        ("0,2,4,x", "wrong number"),
+    ] {
+        let records = format!("21 GNU.sparse.size=9\n26 GNU.sparse.map={map}\n");
+        let wrong = layer(&[("pax", XHeader, 0, records.as_bytes()), ("a", Regular, 0o644, b"data")]);
+        let reason = world.push_and_pull("1", &[wrong]).await.err().unwrap();
+        assert!(reason.contains(expected), "{reason}");
+    }
+}
+
+#[tokio::test]
+async fn an_old_layer_may_end_after_its_last_file_but_not_within_it() {
+    let world = World::new().await;
+    let whole = layer(&[("opt/", Regular, 0o755, b""), ("opt/file", Regular, 0o644, b"hello")]);
+    let end = 2 * 512 + "hello".len();
+    for length in [end, end + 100] {
+        let image = world.push_and_pull("short", &[whole[..length].to_vec()]).await.unwrap();
+        assert_eq!(fs::read_to_string(top_layer(&image).join("opt/file")).unwrap(), "hello");
+    }
+    for length in [end - 1, 1_000] {
+        assert!(world.push_and_pull("cut", &[whole[..length].to_vec()]).await.is_err(), "{length}");
+    }
 }
