@@ -124,12 +124,23 @@ impl Cache {
         if !record.is_public && !has_pulled && !mutant!(private_images_are_shared) {
             return None;
         }
-        let mut image = record.image.clone();
+        let image = record.image.clone();
+        Some(self.pinned(&mut state, image))
+    }
+
+    /// Returns an image whoever has pulled it. The caller must ask its registry for the right to use it.
+    pub(crate) fn lease_unchecked(self: &Arc<Self>, name: &str) -> Option<Lease> {
+        let mut state = self.state.lock();
+        let image = state.index.images.get(name)?.image.clone();
+        Some(self.pinned(&mut state, image))
+    }
+
+    fn pinned(self: &Arc<Self>, state: &mut State, mut image: Image) -> Lease {
         // The state folder may have been moved.
         image.root.folder = self.layers_folder();
         state.pin(&image.root.layers);
         let pin = Pin { cache: Arc::clone(self), layers: image.root.layers.clone() };
-        Some(Lease::new(image, pin))
+        Lease::new(image, pin)
     }
 
     /// Keeps these layers, also those that arrive later.
@@ -157,12 +168,14 @@ impl Cache {
         });
         let mut record =
             known.unwrap_or_else(|| Record { image: image.clone(), is_public: false, logins: Vec::new() });
+        let has_same_name = record.image.named_digest == image.named_digest;
+        record.image.named_digest.clone_from(&image.named_digest);
         record.is_public |= login.is_none();
         record.logins.extend(login.filter(|_| !is_known));
         record.logins.drain(..record.logins.len().saturating_sub(LOGINS_MAX));
         state.index.images.insert(name.to_owned(), record);
         drop(state);
-        if is_known { Ok(()) } else { self.save() }
+        if is_known && has_same_name { Ok(()) } else { self.save() }
     }
 
     pub(crate) fn begin_layer(&self) -> io::Result<Incoming<'_>> {

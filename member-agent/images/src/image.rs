@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 pub struct Image {
     /// The digest of its manifest.
     pub digest: String,
+    /// The digest to which its name pointed, which may be that of a list of platforms. Older agents did not record it.
+    #[serde(default)]
+    pub named_digest: String,
     pub root: Root,
     pub config: Config,
 }
@@ -28,5 +31,9 @@ pub struct Config {
 /// Returns a short name for these texts. It has 96 bits, so that no other texts with the same name can be found.
 pub(crate) fn name_of(parts: &[&str]) -> String {
     let hash = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, parts.join("\0").as_bytes());
-    hash.as_ref()[..12].iter().map(|byte| format!("{byte:02x}")).collect()
+    hex(&hash.as_ref()[..12])
+}
+
+pub(crate) fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

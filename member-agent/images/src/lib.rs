@@ -2,17 +2,20 @@
 //!
 //! ```text
 //!  Request --cached, and pulled with these logins before?--> Lease
-//!          --otherwise--> mirrors, then the registry --> manifest --> each missing layer:
-//!                         download --> verify, unpack into incoming/ --> layers/ --> Lease
+//!          --otherwise--> mirrors, then the registry --HEAD: the cached digest?--> Lease
+//!                         --otherwise--> manifest --> each missing layer:
+//!                                        download --> verify, unpack into incoming/ --> layers/ --> Lease
 //! ```
 //!
 //! An image's layers stay as long as its [`Lease`] lives. Nothing in a registry or a layer is trusted.
 
+mod blob;
 mod bounds;
 mod cache;
 mod image;
 mod logins;
 mod pull;
+mod refusals;
 mod registry;
 mod resolve;
 mod sparse;
@@ -23,5 +26,5 @@ pub use cache::Lease;
 pub use image::{Config, Image};
 pub use logins::Logins;
 pub use registry::Registries;
-pub use resolve::Resolved;
+pub use resolve::{Resolved, Resolver};
 pub use store::{Pull, Request, Store};

@@ -10,7 +10,7 @@ use std::sync::{Arc, Weak};
 use anyhow::{Context, Result, anyhow};
 use bytes::{Buf, Bytes};
 use futures::StreamExt;
-use futures::stream::{BoxStream, FuturesUnordered};
+use futures::stream::FuturesUnordered;
 use muster_container::{FolderMode, Jail, LastLink, Parents, Root, UserIds};
 use muster_mutant::mutant;
 use nix::fcntl::OFlag;
@@ -20,6 +20,7 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedMutexGuard, Semaphore, mpsc};
 use tokio::task::spawn_blocking;
 
+use crate::blob::Blob;
 use crate::cache::Cache;
 use crate::image::name_of;
 use crate::logins::Login;
@@ -89,7 +90,33 @@ async fn pull_from(
     source: &Source,
     progress: &Progress,
 ) -> Result<Lease> {
-    let remote = puller.registries.open(source).await?;
+    let session = puller.registries.connect(source).await?;
+    let name = image.whole();
+    let mut cached = puller.cache.lease_unchecked(&name);
+    if let Some(known) = &cached
+        && !mutant!(cached_tags_are_not_checked)
+        && session.named_digest().await? != known.named_digest
+    {
+        // Its layers may have to make room for the new ones.
+        cached = None;
+    }
+    let lease = match cached {
+        Some(lease) => lease,
+        None => Box::pin(download(puller, image, session.open().await?, progress)).await?,
+    };
+    let cache = Arc::clone(&puller.cache);
+    let login = source.login.as_ref().map(Login::fingerprint);
+    let record = move || cache.record(&name, &lease, login).map(|()| lease);
+    spawn_blocking(record).await?.context("write the cache's index")
+}
+
+/// Fetches an image's settings, and the layers that the cache lacks.
+async fn download(
+    puller: &Arc<Puller>,
+    image: &Reference,
+    remote: Remote,
+    progress: &Progress,
+) -> Result<Lease> {
     let config = remote.config().await?;
     // The registry is part of a layer's name, or any other could claim a private layer by its digest.
     let name = |layer: &OciDescriptor| name_of(&[image.registry(), &layer.digest]);
@@ -116,15 +143,8 @@ async fn pull_from(
     drop(fetches);
 
     let cache = Arc::clone(&puller.cache);
-    let whole_name = image.whole();
-    let login = source.login.as_ref().map(Login::fingerprint);
-    let digest = remote.digest.clone();
-    let record = move || -> Result<Lease> {
-        let image = Image { digest, root: stack(&cache, names), config };
-        cache.record(&whole_name, &image, login).context("write the cache's index")?;
-        Ok(Lease::new(image, pin))
-    };
-    spawn_blocking(record).await?
+    let root = spawn_blocking(move || stack(&cache, names)).await?;
+    Ok(Lease::new(Image { digest: remote.digest, named_digest: remote.named_digest, root, config }, pin))
 }
 
 async fn fetch(
@@ -156,11 +176,11 @@ async fn fetch(
 
 /// Passes a download on. `None` follows its last part only if the digest was right.
 async fn forward(
-    mut download: BoxStream<'static, io::Result<Bytes>>,
+    mut download: Blob<'_>,
     parts: mpsc::Sender<Option<Bytes>>,
     progress: &Progress,
 ) -> Result<()> {
-    while let Some(part) = download.next().await {
+    while let Some(part) = download.next().await.transpose() {
         if part.is_err() && mutant!(layers_are_not_verified) {
             break;
         }

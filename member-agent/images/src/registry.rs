@@ -1,22 +1,20 @@
 //! Finds an image's manifest at a mirror or its registry, and downloads its blobs.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
-use bytes::Bytes;
-use futures::stream::BoxStream;
-use futures::{StreamExt, TryFutureExt, TryStreamExt};
+use futures::TryFutureExt;
 use oci_client::client::{Certificate, CertificateEncoding, ClientConfig, ClientProtocol};
-use oci_client::errors::{OciDistributionError, OciErrorCode};
 use oci_client::manifest::{ImageIndexEntry, OciDescriptor, OciImageManifest, OciManifest};
 use oci_client::secrets::RegistryAuth;
 use oci_client::{Client, Reference, RegistryOperation};
 use serde::Deserialize;
 
+use crate::blob::Blob;
 use crate::bounds::bounded;
 use crate::logins::Login;
+use crate::refusals::explain;
 use crate::{Config, Logins};
 
 /// This machine's processor, as images name it.
@@ -24,8 +22,6 @@ const ARCHITECTURE: &str = if cfg!(target_arch = "aarch64") { "arm64" } else { "
 const CONFIG_BYTES_MAX: i64 = 4 << 20;
 /// The options of an overlay have room for no more.
 const LAYERS_MAX: usize = 150;
-/// A registry chooses the text of its errors.
-const REASON_CHARS_MAX: usize = 300;
 
 /// How a site reaches its registries.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,10 +52,18 @@ impl Default for Registries {
     }
 }
 
-/// An image at a registry that has granted access to it.
-pub(crate) struct Remote {
+/// A client that has signed in for one image at one source.
+pub(crate) struct Session {
     client: Client,
     reference: Reference,
+    pub(crate) auth: RegistryAuth,
+}
+
+/// An image at a registry that has granted access to it.
+pub(crate) struct Remote {
+    session: Session,
+    /// The digest to which its name points. For an image of several platforms, that is the digest of their list.
+    pub(crate) named_digest: String,
     pub(crate) digest: String,
     pub(crate) manifest: OciImageManifest,
 }
@@ -95,8 +99,8 @@ impl Registries {
         sources
     }
 
-    /// Fetches the manifest for this machine.
-    pub(crate) async fn open(&self, source: &Source) -> Result<Remote> {
+    /// Signs in at a source.
+    pub(crate) async fn connect(&self, source: &Source) -> Result<Session> {
         let config = ClientConfig {
             protocol: ClientProtocol::HttpsExcept(self.plain_http.clone()),
             extra_root_certificates: self
@@ -115,10 +119,48 @@ impl Registries {
         let client = tokio::task::spawn_blocking(|| Client::try_from(config)).await;
         let client =
             client.context("this machine has no certificates; install ca-certificates")?.map_err(explain)?;
-        let (manifest, digest) = bounded(manifest(&client, source)).await?;
-        ensure!(!manifest.layers.is_empty(), "it has no layers");
-        ensure!(manifest.layers.len() <= LAYERS_MAX, "it has more than {LAYERS_MAX} layers; squash it");
-        Ok(Remote { client, reference: source.reference.clone(), digest, manifest })
+        let auth = match &source.login {
+            Some(login) => RegistryAuth::Basic(login.user.clone(), login.password.clone()),
+            None => RegistryAuth::Anonymous,
+        };
+        // Later calls would sign in too, but hide why that fails.
+        bounded(client.auth(&source.reference, &auth, RegistryOperation::Pull).map_err(explain)).await?;
+        Ok(Session { client, reference: source.reference.clone(), auth })
+    }
+}
+
+impl Session {
+    /// Asks for the digest to which the image's name points now. An answer also proves the right to pull the image.
+    ///
+    /// This is a HEAD request. Docker Hub counts only a GET of a manifest towards its limit on pulls.
+    pub(crate) async fn named_digest(&self) -> Result<String> {
+        bounded(self.client.fetch_manifest_digest(&self.reference, &self.auth).map_err(explain)).await
+    }
+
+    /// Fetches the manifest for this machine.
+    pub(crate) async fn open(self) -> Result<Remote> {
+        let mut reference = self.reference.clone();
+        let mut first_digest = None;
+        // A list may name another list.
+        for _ in 0..3 {
+            let (found, digest) =
+                bounded(self.client.pull_manifest(&reference, &self.auth).map_err(explain)).await?;
+            let named_digest = first_digest.get_or_insert_with(|| digest.clone()).clone();
+            match found {
+                OciManifest::ImageIndex(index) => {
+                    reference = reference.clone_with_digest(choose(&index.manifests)?)
+                }
+                OciManifest::Image(manifest) => {
+                    ensure!(!manifest.layers.is_empty(), "it has no layers");
+                    ensure!(
+                        manifest.layers.len() <= LAYERS_MAX,
+                        "it has more than {LAYERS_MAX} layers; squash it"
+                    );
+                    return Ok(Remote { session: self, named_digest, digest, manifest });
+                }
+            }
+        }
+        bail!("its lists of manifests are nested too deeply")
     }
 }
 
@@ -131,26 +173,6 @@ fn at_mirror(image: &Reference, mirror: &str) -> Reference {
         Some(digest) => Reference::with_digest(host, repository, digest.to_owned()),
         None => Reference::with_tag(host, repository, image.tag().unwrap_or("latest").to_owned()),
     }
-}
-
-async fn manifest(client: &Client, source: &Source) -> Result<(OciImageManifest, String)> {
-    let auth = match &source.login {
-        Some(login) => RegistryAuth::Basic(login.user.clone(), login.password.clone()),
-        None => RegistryAuth::Anonymous,
-    };
-    // Later calls would sign in too, but hide why that fails.
-    client.auth(&source.reference, &auth, RegistryOperation::Pull).await.map_err(explain)?;
-    let mut reference = source.reference.clone();
-    // A list may name another list.
-    for _ in 0..3 {
-        match client.pull_manifest(&reference, &auth).await.map_err(explain)? {
-            (OciManifest::Image(manifest), digest) => return Ok((manifest, digest)),
-            (OciManifest::ImageIndex(index), _) => {
-                reference = reference.clone_with_digest(choose(&index.manifests)?)
-            }
-        }
-    }
-    bail!("its lists of manifests are nested too deeply")
 }
 
 /// Returns the digest of a list's entry for this machine.
@@ -175,7 +197,11 @@ impl Remote {
     /// Fetches the image's settings, and checks that it runs on this machine.
     pub(crate) async fn config(&self) -> Result<Config> {
         ensure!(self.manifest.config.size <= CONFIG_BYTES_MAX, "its configuration has more than 4 MiB");
-        let parts: Vec<Bytes> = self.blob(&self.manifest.config).await?.try_collect().await?;
+        let mut blob = self.blob(&self.manifest.config).await?;
+        let mut parts = Vec::new();
+        while let Some(part) = blob.next().await? {
+            parts.push(part);
+        }
         let file: ConfigFile = serde_json::from_slice(&parts.concat()).context("it is no container image")?;
         let Some((os, architecture)) = file.os.zip(file.architecture) else {
             bail!("it is no container image")
@@ -186,61 +212,8 @@ impl Remote {
         Ok(file.config.unwrap_or_default())
     }
 
-    /// Downloads a blob. The stream fails if it is longer than announced, and at its end if the digest is wrong.
-    pub(crate) async fn blob(&self, blob: &OciDescriptor) -> Result<BoxStream<'static, io::Result<Bytes>>> {
-        // Without the descriptor's URLs, an image cannot send the agent to other hosts.
-        let request = self.client.pull_blob_stream(&self.reference, blob.digest.as_str());
-        let download = bounded(request.map_err(explain)).await?;
-        let mut left = u64::try_from(blob.size).unwrap_or(0);
-        let count = move |part: io::Result<Bytes>| {
-            let part = part?;
-            left = left
-                .checked_sub(part.len() as u64)
-                .ok_or_else(|| io::Error::other("it is longer than its manifest says"))?;
-            Ok(part)
-        };
-        Ok(download.stream.map(count).boxed())
-    }
-}
-
-/// Says what a registry's error means, and what to do.
-fn explain(error: OciDistributionError) -> anyhow::Error {
-    const DENIED: &str = "the registry denies access; check the name, and name a login in imagePullSecrets";
-    const UNKNOWN: &str = "the registry does not have it; check the name and the tag";
-    const LIMITED: &str = "the registry limits the rate of pulls (429); name a login in imagePullSecrets, or give the member a mirror";
-    let code = match &error {
-        OciDistributionError::RegistryError { envelope, .. } => {
-            envelope.errors.first().map(|error| &error.code)
-        }
-        _ => None,
-    };
-    let status = match &error {
-        OciDistributionError::ServerError { code, .. } => *code,
-        OciDistributionError::UnauthorizedError { .. } | OciDistributionError::AuthenticationFailure(_) => {
-            401
-        }
-        _ => 0,
-    };
-    match (code, status) {
-        (Some(OciErrorCode::Unauthorized | OciErrorCode::Denied), _) | (_, 401 | 403) => anyhow!(DENIED),
-        (Some(OciErrorCode::ManifestUnknown | OciErrorCode::NameUnknown | OciErrorCode::NotFound), _)
-        | (_, 404) => {
-            anyhow!(UNKNOWN)
-        }
-        (Some(OciErrorCode::Toomanyrequests), _) | (_, 429) => anyhow!(LIMITED),
-        _ => {
-            let reason: String =
-                format!("{:#}", anyhow::Error::from(error)).chars().take(REASON_CHARS_MAX).collect();
-            let advice = match &reason {
-                text if text.contains("UnknownIssuer") => {
-                    "; name its authority in images.certificates of the member's entry"
-                }
-                text if text.contains("InvalidContentType") => {
-                    "; it has no TLS, so list it in images.plainHttp of the member's entry"
-                }
-                _ => "",
-            };
-            anyhow!("{reason}{advice}")
-        }
+    /// Begins to download a blob.
+    pub(crate) async fn blob<'a>(&'a self, descriptor: &'a OciDescriptor) -> Result<Blob<'a>> {
+        Blob::open(&self.session.client, &self.session.reference, descriptor).await
     }
 }

@@ -75,6 +75,8 @@ fn mutants_of_images_are_caught() {
         ("hard_links_leave_the_layer", layers::a_hard_link_cannot_name_a_file_of_the_machine),
         ("whiteouts_are_ignored", layers::deletions_become_marks_of_the_overlay),
         ("layers_are_not_verified", pulls::a_layer_with_a_wrong_digest_is_not_kept),
+        ("broken_downloads_are_given_up", pulls::a_broken_download_goes_on),
+        ("cached_tags_are_not_checked", pulls::a_tag_is_pulled_again_only_when_it_has_moved),
         ("private_images_are_shared", pulls::a_private_image_is_cached_only_for_logins_that_pulled_it),
         ("layers_in_use_are_evicted", pulls::room_is_made_from_the_oldest_unused_image),
     ]);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use muster_images::{Logins, Registries, Request};
+use muster_images::{Logins, Registries, Request, Resolver};
 use tar::EntryType::Regular;
 
 use crate::registry::{ARCHITECTURE, Registry, layer};
@@ -18,7 +18,7 @@ pub async fn a_layer_with_a_wrong_digest_is_not_kept() {
     let world = World::new().await;
     let digests = world.registry.push("1", ARCHITECTURE, &[large(1)]);
     world.registry.content.lock().unwrap().objects.insert(digests[0].clone(), large(2));
-    assert!(world.pull("1").await.is_err_and(|reason| reason.contains("Invalid digest")));
+    assert!(world.pull("1").await.is_err_and(|reason| reason.contains("does not match its digest")));
     assert_eq!((world.count("layers"), world.count("incoming")), (0, 0));
 }
 
@@ -92,6 +92,47 @@ async fn a_failed_pull_says_why_and_the_next_keeps_its_layers() {
     *world.registry.content.lock().unwrap() =
         crate::registry::Content { objects: content, ..Default::default() };
     assert!(world.pull("1").await.is_ok());
+}
+
+#[tokio::test]
+pub async fn a_broken_download_goes_on() {
+    for (ignores_ranges, requests) in [(false, 5), (true, 2)] {
+        let world = World::new().await;
+        let digest = world.registry.push("1", ARCHITECTURE, &[large(1)]).remove(0);
+        world.registry.content.lock().unwrap().bytes_per_answer = Some(100_000);
+        world.registry.content.lock().unwrap().ignores_ranges = ignores_ranges;
+        let image = world.pull("1").await.unwrap();
+        assert!(std::fs::read(top_layer(&image).join("file")).unwrap() == vec![1; 400_000]);
+        let content = world.registry.content.lock().unwrap();
+        assert_eq!(content.requests.iter().filter(|asked| **asked == digest).count(), requests);
+    }
+}
+
+/// Lets the tag `latest` name a list of platforms, as that of most public images does.
+fn push_list(registry: &Registry, layer: Vec<u8>) {
+    registry.push("latest", ARCHITECTURE, &[layer]);
+    let manifest = registry.content.lock().unwrap().objects["latest"].clone();
+    let kind = "application/vnd.oci.image.index.v1+json";
+    let list =
+        serde_json::json!({"schemaVersion": 2, "mediaType": kind, "manifests": [registry.blob(&manifest)]});
+    registry.content.lock().unwrap().objects.insert("latest".to_owned(), list.to_string().into());
+}
+
+#[tokio::test]
+pub async fn a_tag_is_pulled_again_only_when_it_has_moved() {
+    let mut world = World::new().await;
+    let resolver = Resolver::new(registries(&world.registry));
+    for version in [1, 2] {
+        push_list(&world.registry, large(version));
+        for expected in [4, 0, 0] {
+            world.store = open(&world.folder, registries(&world.registry));
+            let image = world.pull("latest").await.unwrap();
+            let resolved = resolver.resolve(&world.request("latest", None)).await.unwrap();
+            assert_eq!(resolved.digest, image.digest);
+            assert_eq!(std::fs::read(top_layer(&image).join("file")).unwrap()[0], version);
+            assert_eq!(std::mem::take(&mut world.registry.content.lock().unwrap().counted_pulls), expected);
+        }
+    }
 }
 
 #[tokio::test]

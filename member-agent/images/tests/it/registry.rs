@@ -30,7 +30,13 @@ pub struct Content {
     pub is_overloaded: bool,
     /// The blob whose second half never comes.
     pub stalls: Option<String>,
+    /// A proxy ends each answer after so many bytes.
+    pub bytes_per_answer: Option<usize>,
+    /// The server ignores ranges, and ends only its first long answer early.
+    pub ignores_ranges: bool,
     pub requests: Vec<String>,
+    /// The requests that Docker Hub would count as pulls.
+    pub counted_pulls: usize,
 }
 
 impl Registry {
@@ -55,10 +61,8 @@ impl Registry {
         layers.iter().map(|layer| layer["digest"].as_str().unwrap().to_owned()).collect()
     }
 
-    fn blob(&self, bytes: &[u8]) -> Value {
-        let hash = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, bytes);
-        let digest =
-            hash.as_ref().iter().fold("sha256:".to_owned(), |text, byte| format!("{text}{byte:02x}"));
+    pub fn blob(&self, bytes: &[u8]) -> Value {
+        let digest = digest_of(bytes);
         self.content.lock().unwrap().objects.insert(digest.clone(), bytes.into());
         json!({"mediaType": "application/vnd.oci.image.layer.v1.tar", "digest": digest, "size": bytes.len()})
     }
@@ -84,14 +88,40 @@ async fn answer(State(registry): State<Registry>, request: Request) -> Response 
         let parts = futures::stream::repeat_with(|| std::io::Result::Ok(vec![b' '; 1 << 16]));
         return Body::from_stream(parts).into_response();
     }
-    match content.objects.get(&name) {
+    let is_manifest = request.uri().path().contains("/manifests/");
+    content.counted_pulls += usize::from(is_manifest && request.method() == "GET");
+    match content.objects.get(&name).cloned() {
+        Some(bytes) if is_manifest => ([("docker-content-digest", digest_of(&bytes))], bytes).into_response(),
         Some(bytes) if content.stalls == Some(name) => {
             let half = futures::stream::iter([std::io::Result::Ok(bytes[..bytes.len() / 2].to_vec())]);
             Body::from_stream(half.chain(futures::stream::pending())).into_response()
         }
-        Some(bytes) => bytes.clone().into_response(),
+        Some(bytes) => blob_answer(&mut content, &request, bytes),
         None => StatusCode::NOT_FOUND.into_response(),
     }
+}
+
+fn blob_answer(content: &mut Content, request: &Request, mut bytes: Vec<u8>) -> Response {
+    let mut status = StatusCode::OK;
+    if let Some(range) = request.headers().get("range")
+        && !content.ignores_ranges
+    {
+        let offset = range.to_str().unwrap().trim_matches(|c: char| !c.is_ascii_digit());
+        bytes = bytes.split_off(offset.parse().unwrap());
+        status = StatusCode::PARTIAL_CONTENT;
+    }
+    if let Some(limit) = content.bytes_per_answer.filter(|limit| *limit < bytes.len()) {
+        bytes.truncate(limit);
+        if content.ignores_ranges {
+            content.bytes_per_answer = None;
+        }
+    }
+    (status, bytes).into_response()
+}
+
+fn digest_of(bytes: &[u8]) -> String {
+    let hash = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, bytes);
+    hash.as_ref().iter().fold("sha256:".to_owned(), |text, byte| format!("{text}{byte:02x}"))
 }
 
 /// Builds a layer without the checks of the `tar` package. The data of a link is its target.

@@ -11,7 +11,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared as SharedFuture};
-use muster_images::{Config, Request, Resolved};
+use muster_images::{Config, Request, Resolved, Resolver};
 use muster_model::ImageUse;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -40,6 +40,7 @@ type Pull = SharedFuture<BoxFuture<'static, (Result<(PathBuf, Config), String>, 
 pub(super) struct Images {
     runtime: PathBuf,
     settings: ImageSettings,
+    resolver: Resolver,
     folder: PathBuf,
     shared: Arc<Shared>,
     pulls: Mutex<Vec<(Request, Pull)>>,
@@ -70,6 +71,7 @@ impl Images {
         let (pulls, turn) = Default::default();
         Some(Arc::new(Images {
             runtime: runtime.into(),
+            resolver: Resolver::new(settings.registries.clone()),
             settings,
             folder,
             shared: Arc::clone(shared),
@@ -157,7 +159,7 @@ impl Images {
 
     /// Asks the registry even for a cached image, which also checks that this pod may read it.
     async fn pull(&self, request: &Request) -> Result<(PathBuf, Config)> {
-        let image = self.settings.registries.resolve(request).await?;
+        let image = self.resolver.resolve(request).await?;
         let digest: String = image.digest.chars().filter(char::is_ascii_alphanumeric).collect();
         let file = self.folder.join(format!("{digest}.sif"));
         if !mark_as_used(&file).await {
