@@ -82,6 +82,16 @@ echo "{name: a, limits: true, images: {$IMAGES, logins: $PWD/logins.json}}" >ent
 refuses 'Images +ok.*Limits +ok.*Job +ok +it succeeded' muster doctor --members-entry entry.yaml --image "$REGISTRY/base:1"
 refuses 'Job +PROBLEM.*images.certificates' muster doctor --image "$REGISTRY/base:1"
 
+# The member's credential helper is asked for each pull. Its absence is named.
+echo "{\"credHelpers\": {\"$REGISTRY\": \"site\"}}" >logins.json
+refuses 'Job +PROBLEM.*docker-credential-site.*PATH' muster doctor --members-entry entry.yaml --image "$REGISTRY/base:1"
+cat >bin/docker-credential-site <<END
+#!/bin/sh
+test "\$1 \$(cat)" = "get $REGISTRY" && echo '{"Username": "${LOGIN%%:*}", "Secret": "${LOGIN#*:}"}'
+END
+chmod +x bin/docker-credential-site
+refuses 'Job +ok +it succeeded' muster doctor --members-entry entry.yaml --image "$REGISTRY/base:1"
+
 # An ordinary user has no cgroup, and may have no namespaces.
 share_executable
 install -d -o 4321 -m 700 user closed

@@ -12,6 +12,7 @@
 mod blob;
 mod bounds;
 mod cache;
+mod credential_helper;
 mod image;
 mod logins;
 mod pull;

@@ -89,12 +89,14 @@ impl Registries {
         let mut sources = Vec::new();
         for reference in references {
             let own = logins.of(reference.registry(), reference.repository());
-            if own.is_empty() {
-                sources.push(Source { reference: reference.clone(), login: None });
-            }
+            // A helper may have no login for the host, and the image may be public.
+            let may_lack_login = own.iter().all(|login| login.is_of_helper());
             sources.extend(
                 own.into_iter().map(|it| Source { reference: reference.clone(), login: Some(it.clone()) }),
             );
+            if may_lack_login {
+                sources.push(Source { reference, login: None });
+            }
         }
         sources
     }
@@ -120,7 +122,7 @@ impl Registries {
         let client =
             client.context("this machine has no certificates; install ca-certificates")?.map_err(explain)?;
         let auth = match &source.login {
-            Some(login) => RegistryAuth::Basic(login.user.clone(), login.password.clone()),
+            Some(login) => login.auth(source.reference.registry()).await?,
             None => RegistryAuth::Anonymous,
         };
         // Later calls would sign in too, but hide why that fails.

@@ -185,7 +185,7 @@ pub(crate) async fn logins_of(pod: &PodSpec, site_logins: Option<&Path>) -> (Log
     }
     if let Some(path) = site_logins {
         let file = tokio::fs::read(path).await.map_err(|_| "it cannot be read");
-        let fault = file.and_then(|file| logins.add(&file)).err();
+        let fault = file.and_then(|file| logins.add_of_member(&file)).err();
         warnings.extend(fault.map(|fault| format!("images.logins of the member is not used: {fault}")));
     }
     (logins, warnings)
