@@ -101,17 +101,17 @@ async fn pages_give_each_pod_its_own_gpus() {
 async fn only_xids_of_hardware_are_signals_and_the_first_reading_may_be_old() {
     let mut scraper = scraper();
     let mut seen = Vec::new();
-    for xid in ["48", "31", "94", "999", "9223372036854775794", "79"] {
+    for xid in ["48", "31", "94", "999", "9223372036854775794", "79", "149"] {
         let page = format!("{DCGM}DCGM_FI_DEV_XID_ERRORS{{gpu=\"2\",err_code=\"{xid}\"}} {xid}\n");
         let exporter = serve("n1", Some(OK), page, 1).await;
         let readings = scraper.read(vec![exporter], &[Holder::example("train", 1000)]).await;
         seen.extend(
             readings.signals.0["n1"]
                 .iter()
-                .map(|signal| format!("{} {}", &signal.message[..15], signal.may_be_old)),
+                .map(|signal| format!("{} {}", signal.message.split_once(':').unwrap().0, signal.may_be_old)),
         );
     }
-    assert_eq!(seen, ["XID 48 on GPU 2 true", "XID 79 on GPU 2 false"]);
+    assert_eq!(seen, ["XID 48 on GPU 2 true", "XID 79 on GPU 2 false", "XID 149 on GPU 2 false"]);
 }
 
 #[tokio::test]

@@ -18,7 +18,7 @@ const BAD_IF_TRUE: [&str; 7] = [
 /// Its reason lists the XIDs, as in `{"79":true}`.
 const GKE_XIDS: &str = "XidCriticalError";
 /// The XIDs that programs are known to cause. A monitor's word counts for all others.
-const OF_PROGRAMS: [u64; 7] = [13, 31, 43, 45, 68, 94, 109];
+const OF_PROGRAMS: [u64; 6] = [13, 31, 43, 45, 68, 94];
 
 /// Returns the first signal among a Node's conditions. Its position is not set.
 pub(super) fn signal(node: &Node) -> Option<NodeSignal> {
@@ -75,6 +75,7 @@ mod tests {
         let both = format!("{page_fault}ErrorCode:DCGM_FR_VOLATILE_DBE_DETECTED GPU:2;");
         for (kind, status, reason, message, is_signal) in [
             ("AcceleratedHardwareReady", "False", "NvidiaXID79Error", "", true),
+            ("AcceleratedHardwareReady", "False", "NvidiaXID109Error", "", true),
             ("AcceleratedHardwareReady", "False", "NvidiaXID13Error", "", false),
             ("AcceleratedHardwareReady", "True", "", "", false),
             ("AcceleratedHardwareReady", "Unknown", "", "", false),
