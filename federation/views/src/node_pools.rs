@@ -21,14 +21,16 @@ pub fn as_burst_pools(member: &MemberName, spec: &ClusterSpec, node_pools: &[Str
     let mut found = DiscoveredPools::default();
     for node_pool in node_pools.iter().filter_map(|text| serde_json::from_str::<Value>(text).ok()) {
         let name = node_pool["metadata"]["name"].as_str().unwrap_or_default();
-        let pools: Vec<Value> =
-            machine_types(&node_pool).iter().filter_map(|it| pool(member, spec, &node_pool, it)).collect();
-        let capacity = capacity_type(spec);
-        if values(&node_pool, CAPACITY_TYPE).is_some_and(|allowed| !allowed.contains(&capacity)) {
+        if usable_capacity(spec, &node_pool).is_empty() {
+            let capacity = capacity_types(spec).join(" or ");
             found
                 .skipped
                 .push(format!("{name} has no {capacity} machines, as the member's priceClass demands"));
-        } else if pools.is_empty() {
+            continue;
+        }
+        let pools: Vec<Value> =
+            machine_types(&node_pool).iter().filter_map(|it| pool(member, spec, &node_pool, it)).collect();
+        if pools.is_empty() {
             found.skipped.push(format!("{name} names no known instance type or family with GPUs"));
         } else {
             found.pools.extend(pools.iter().filter_map(Value::as_object).cloned());
@@ -37,8 +39,18 @@ pub fn as_burst_pools(member: &MemberName, spec: &ClusterSpec, node_pools: &[Str
     found
 }
 
-fn capacity_type(spec: &ClusterSpec) -> &'static str {
-    if spec.price_class == PriceClass::Spot { "spot" } else { "on-demand" }
+/// Returns Karpenter's names for the member's price class.
+fn capacity_types(spec: &ClusterSpec) -> &'static [&'static str] {
+    if spec.price_class == PriceClass::Spot { &["spot"] } else { &["on-demand", "reserved"] }
+}
+
+/// Returns those of the member's capacity types that a NodePool allows.
+fn usable_capacity(spec: &ClusterSpec, node_pool: &Value) -> Vec<&'static str> {
+    let mut usable = capacity_types(spec).to_vec();
+    if let Some(allowed) = values(node_pool, CAPACITY_TYPE) {
+        usable.retain(|capacity| allowed.contains(capacity));
+    }
+    usable
 }
 
 /// Returns the values that a NodePool lists for a label.
@@ -65,14 +77,17 @@ fn pool(member: &MemberName, spec: &ClusterSpec, node_pool: &Value, machine_type
     let mut labels = json!(template["metadata"]["labels"].as_object().cloned().unwrap_or_default());
     labels["karpenter.sh/nodepool"] = json!(name);
     labels[INSTANCE_TYPE] = json!(machine_type);
-    labels[CAPACITY_TYPE] = json!(capacity_type(spec));
+    // A label selects one type. Without it, Karpenter uses up a reservation and then buys on demand.
+    let usable = usable_capacity(spec, node_pool);
+    let allows_others = values(node_pool, CAPACITY_TYPE).is_none_or(|allowed| allowed.len() > usable.len());
+    if allows_others || usable.len() == 1 {
+        labels[CAPACITY_TYPE] = json!(usable.first()?);
+    }
     let cpus = usable_cpus(machine_type, machine.gpus);
-    // No family of GPU machines has less.
-    let gib_per_cpu = if machine_type.starts_with("g5g.") { 2 } else { 4 };
     let node = json!({
         "count": 1,
         "cpu": cpus.to_string(),
-        "memory": format!("{}Gi", gib_per_cpu * cpus),
+        "memory": format!("{}Gi", mib_per_cpu(machine_type) * cpus / 1024),
         "gpu": {"model": machine.model, "count": machine.gpus},
     });
     let pool_name = format!("{member}-{name}-{machine_type}").to_lowercase().replace(['.', '_'], "-");
@@ -104,6 +119,21 @@ fn usable_cpus(machine_type: &str, gpus: u32) -> u32 {
     all * 9 / 10
 }
 
+/// Returns the memory of a family of AWS, or the least among its sizes. Other clouds' GPU machines have at least the default.
+fn mib_per_cpu(machine_type: &str) -> u32 {
+    match machine_type.split_once('.').unwrap_or_default() {
+        ("g5g", _) => 2_048,
+        ("g3" | "g3s" | "p3", _) => 7_808,
+        ("g6e" | "gr6" | "p3dn", _) => 8_192,
+        ("p2", _) => 11_712,
+        ("p4d" | "p4de", _) => 12_288,
+        ("p5", "4xlarge") => 16_384,
+        ("p5" | "p5e" | "p5en" | "p6-b200", _) => 10_922,
+        ("p6-b300", _) => 21_845,
+        _ => 4_096,
+    }
+}
+
 fn most_nodes(node_pool: &Value, gpus_per_node: u32) -> u64 {
     let limit = &node_pool["spec"]["limits"][GPU_RESOURCES[0]];
     let Some(gpus) = limit.as_u64().or_else(|| limit.as_str()?.parse().ok()) else { return DEFAULT_MAX };
@@ -116,4 +146,44 @@ fn location(location: &Location) -> Value {
         fields["zone"] = json!(&**zone);
     }
     fields
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the spec of the pool that an on-demand member gets.
+    fn discovered(machine_type: &str, capacity: &[&str]) -> Option<Value> {
+        let requirements = json!([
+            {"key": INSTANCE_TYPE, "operator": "In", "values": [machine_type]},
+            {"key": CAPACITY_TYPE, "operator": "In", "values": capacity},
+        ]);
+        let node_pool = json!({"metadata": {"name": "gpu"}, "spec": {"template": {"spec": {"requirements": requirements}}}});
+        let spec = ClusterSpec {
+            price_class: PriceClass::OnDemand,
+            ..ClusterSpec::new(Location::region("aws", "us-east-1"))
+        };
+        let found = as_burst_pools(&MemberName::new("east"), &spec, &[node_pool.to_string()]);
+        found.pools.first().map(|pool| pool["spec"].clone())
+    }
+
+    #[test]
+    fn reserved_machines_count_as_on_demand() {
+        let label = |capacity: &[&str]| {
+            discovered("p5.48xlarge", capacity).map(|spec| spec["labels"][CAPACITY_TYPE].clone())
+        };
+        assert_eq!(label(&["reserved"]), Some(json!("reserved")));
+        assert_eq!(label(&["reserved", "on-demand"]), Some(Value::Null));
+        assert_eq!(label(&["spot", "on-demand"]), Some(json!("on-demand")));
+        assert_eq!(label(&["spot"]), None);
+    }
+
+    #[test]
+    fn a_node_offers_about_nine_tenths_of_its_machines_memory() {
+        for (machine_type, memory) in
+            [("p4d.24xlarge", "1032Gi"), ("p5.48xlarge", "1834Gi"), ("g5.12xlarge", "172Gi")]
+        {
+            assert_eq!(discovered(machine_type, &["on-demand"]).unwrap()["nodes"][0]["memory"], memory);
+        }
+    }
 }
