@@ -95,7 +95,7 @@ pub struct ControllerConfig {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TerraformConfig {
-    /// The program; without it `MUSTER_TERRAFORM`, or `terraform` on PATH.
+    /// The program; without it `MUSTER_TERRAFORM`, or `terraform` or `tofu` on PATH.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub program: Option<PathBuf>,
     /// Folder below which process members keep their state unless their pool says otherwise; without it `burst` in the
@@ -114,7 +114,13 @@ impl TerraformConfig {
     /// The program, or its name on PATH.
     pub fn program(&self) -> PathBuf {
         let given = self.program.clone().or_else(|| std::env::var_os("MUSTER_TERRAFORM").map(PathBuf::from));
-        given.unwrap_or_else(|| PathBuf::from("terraform"))
+        given.unwrap_or_else(|| {
+            let folders = std::env::var_os("PATH").unwrap_or_default();
+            let is_installed =
+                |name: &str| std::env::split_paths(&folders).any(|folder| folder.join(name).is_file());
+            let has_only_open_tofu = !is_installed("terraform") && is_installed("tofu");
+            PathBuf::from(if has_only_open_tofu { "tofu" } else { "terraform" })
+        })
     }
 
     /// The folder of custom modules.

@@ -9,8 +9,7 @@ use super::child::{self, ChildSpec};
 
 /// The oldest version that modules are written for.
 const OLDEST: (u64, u64) = (1, 5);
-const NEXT_STEP: &str =
-    "install Terraform 1.5 or newer on every hub replica's machine, or set MUSTER_TERRAFORM to its path";
+const NEXT_STEP: &str = "install Terraform 1.5 or newer, or OpenTofu, on every hub replica's machine, or set MUSTER_TERRAFORM to its path";
 
 /// Returns the program's version, or an error with installation advice.
 pub async fn version_of(program: &Path, cancel: &CancellationToken) -> Result<String, String> {
