@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Runs sessions of tests/it/daily in an image, as a user whom that image does not know.
-# The arguments are a folder whose `bin` the jobs get, and the sessions.
+# The arguments are a folder whose `bin` the jobs get, and the sessions, each as NAME or NAME:ARGUMENT.
 # shellcheck source=e2e/images/common.sh
 . "$CHECKOUT/e2e/images/common.sh"
 trap clean_up EXIT
@@ -11,7 +11,8 @@ start_hub
 agent box "nodes: [{count: 1, cpu: '8', memory: 16Gi, gpu: {model: NVIDIA-L4, count: 2}}],
     images: {certificates: $PWD/site.pem, shared: [{path: $(realpath "$1")}]}"
 
-for session in "${@:2}"; do
+for word in "${@:2}"; do
+    IFS=: read -r session argument <<<"$word"
     mkdir "$session"
     cp -r bin hub/kubeconfig "$session"
     (
@@ -19,6 +20,6 @@ for session in "${@:2}"; do
         TOOLS=$(realpath "$1")/bin
         export TOOLS
         cd "$session"
-        bash "$CHECKOUT/e2e/tests/it/daily/$session.sh"
+        bash "$CHECKOUT/e2e/tests/it/daily/$session.sh" "$argument"
     )
 done

@@ -1,4 +1,4 @@
-//! Plain machines that run images: the sessions in `e2e/images`. The last one runs docs/operate/machines.md.
+//! Plain machines that run images: the sessions in `e2e/images`. `site.sh` runs docs/operate/machines.md.
 
 use muster_e2e::tools::{Tool, or_skip};
 
@@ -39,4 +39,17 @@ fn images_are_pulled_kept_private_and_preferred() {
 #[test]
 fn machines_join_upgrade_and_leave_over_ssh() {
     passes("site.sh");
+}
+
+/// Only `--full` runs this.
+#[test]
+fn real_trainers_end_as_in_one_folder() {
+    let Some([python]) = or_skip([Tool::Training]) else { return };
+    let environment = python.with_file_name("training-environment");
+    // One sandbox does not last long enough for all of them.
+    for program in
+        ["hf_trainer", "lightning_fit", "distributed", "accelerate_fsdp", "deepspeed_zero", "orbax_manager"]
+    {
+        passes(&format!("programs.sh '{}' trainers:{program}", environment.display()));
+    }
 }

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Real trainers, each behind a script and stopped at random moments, end as they do uninterrupted in one local folder.
-# TRAINERS has words such as hf_trainer:2, a program and its number of pods.
+# TRAINERS has words such as hf_trainer:2, a program and its number of pods. An argument selects one program.
 
 # Orbax joins the parts of all ranks on its first one, so a gang of it needs a shared volume.
 TRAINERS=${TRAINERS:-$(echo {hf_trainer,lightning_fit,distributed,accelerate_fsdp,deepspeed_zero}:{1,2} orbax_manager:1)}
@@ -45,6 +45,7 @@ has_ticked() {
 
 for trainer in $TRAINERS; do
     program=${trainer%:*} pods=${trainer#*:} name=${trainer//[_:]/-}
+    [ "${1:-$program}" = "$program" ] || continue
     launcher=torchrun gang=(--nodes "$pods")
     if [[ $trainer =~ ^(hf_trainer|lightning_fit|orbax_manager):1 ]]; then launcher=python gang=(); fi
     # Lightning needs no launcher.
