@@ -22,6 +22,33 @@ variables {
   service_account  = "nodes@example.com"
 }
 
+run "installs_the_default_driver" {
+  command = plan
+  assert {
+    condition     = google_container_node_pool.gpu.node_config[0].guest_accelerator[0].gpu_driver_installation_config[0].gpu_driver_version == "DEFAULT"
+    error_message = "A pool that names no driver must get GKE's default."
+  }
+}
+
+run "installs_the_chosen_driver" {
+  command = plan
+  variables {
+    driver_version = "LATEST"
+  }
+  assert {
+    condition     = google_container_node_pool.gpu.node_config[0].guest_accelerator[0].gpu_driver_installation_config[0].gpu_driver_version == "LATEST"
+    error_message = "GKE must get the pool's choice."
+  }
+}
+
+run "refuses_a_driver_number" {
+  command = plan
+  variables {
+    driver_version = "580"
+  }
+  expect_failures = [var.driver_version]
+}
+
 run "labels_its_nodes" {
   command = plan
   assert {

@@ -54,7 +54,7 @@ resource "google_container_node_pool" "gpu" {
       type  = var.accelerator
       count = local.shape.gpu.count
       gpu_driver_installation_config {
-        gpu_driver_version = "DEFAULT"
+        gpu_driver_version = var.driver_version
       }
     }
   }

@@ -30,6 +30,18 @@ variable "service_account" {
   type        = string
 }
 
+variable "driver_version" {
+  description = "The NVIDIA driver that GKE installs: DEFAULT, LATEST, or INSTALLATION_DISABLED if you install your own."
+  type        = string
+  default     = "DEFAULT"
+  nullable    = false
+
+  validation {
+    condition     = contains(["DEFAULT", "LATEST", "INSTALLATION_DISABLED"], var.driver_version)
+    error_message = "The variable driver_version must be DEFAULT, LATEST or INSTALLATION_DISABLED."
+  }
+}
+
 variable "disk_gib" {
   description = "Size of each machine's disk."
   type        = number
