@@ -21,6 +21,19 @@ variables {
   instance_type = "p4d.24xlarge"
   subnet_id     = "subnet-1"
   node_role_arn = "arn:aws:iam::123456789012:role/nodes"
+  missing_role  = "arn:aws:iam::*:role/AWSServiceRoleForAmazonEKSNodegroup"
+}
+
+# The ARN is a variable because Terraform refuses an assertion without any reference.
+run "may_look_for_a_missing_service_role" {
+  command = plan
+  assert {
+    condition = contains(
+      flatten([for one in jsondecode(file("policy.json")).Statement : one.Resource if contains(one.Action, "iam:GetRole")]),
+      var.missing_role
+    )
+    error_message = "IAM checks a role that does not exist yet by its name without a path."
+  }
 }
 
 run "labels_its_nodes" {
