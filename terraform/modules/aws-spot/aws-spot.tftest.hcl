@@ -35,9 +35,10 @@ run "buys_on_demand" {
   }
 }
 
-run "terminates_machines_that_power_off" {
+run "terminates_on_demand_machines_that_power_off" {
   command = plan
   variables {
+    price_class             = "onDemand"
     power_off_after_seconds = 172800
   }
   assert {
@@ -66,6 +67,24 @@ run "buys_spot_within_the_cap" {
   assert {
     condition     = length(aws_instance.control.user_data) < 14000
     error_message = "EC2 takes 16 KB of user data, and the entry of a pool needs room."
+  }
+}
+
+# Existing machines ignore changes, so this run replaces them. The mock invents a value for an argument that is not set.
+run "leaves_the_shutdown_of_spot_machines_alone" {
+  plan_options {
+    replace = [aws_instance.control, aws_instance.gpu[0]]
+  }
+  variables {
+    power_off_after_seconds = 172800
+  }
+  assert {
+    condition     = aws_instance.gpu[0].instance_initiated_shutdown_behavior != "terminate"
+    error_message = "EC2 refuses to set the shutdown behavior of a spot machine."
+  }
+  assert {
+    condition     = aws_instance.control.instance_initiated_shutdown_behavior == "terminate"
+    error_message = "The control machine is on demand, and would keep its disk."
   }
 }
 

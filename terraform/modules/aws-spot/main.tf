@@ -110,7 +110,9 @@ resource "aws_instance" "gpu" {
   user_data                   = module.machines.workers[count.index]
   tags                        = { Name = "${var.member}-${count.index}" }
 
-  instance_initiated_shutdown_behavior = local.on_shutdown
+  # The provider sets this again after the launch, and EC2 refuses that call for a spot machine. One-time spot machines
+  # terminate on shutdown anyway.
+  instance_initiated_shutdown_behavior = local.is_spot ? null : local.on_shutdown
 
   dynamic "instance_market_options" {
     for_each = local.is_spot ? [1] : []
