@@ -47,6 +47,14 @@ run "terminates_on_demand_machines_that_power_off" {
   }
 }
 
+run "removes_at_any_price" {
+  command = plan
+  variables {
+    join_token = ""
+    price_cap  = 1
+  }
+}
+
 run "buys_spot_within_the_cap" {
   assert {
     condition     = aws_instance.gpu[1].instance_market_options[0].spot_options[0].max_price == "15.0000"

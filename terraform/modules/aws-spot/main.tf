@@ -21,12 +21,17 @@ locals {
   shape   = var.nodes[0]
   is_spot = var.price_class == "spot"
 
+  # The hub gives no token to a removal. `terraform destroy` still reads data sources and checks their conditions, so those that
+  # only a new member needs are left out then.
+  is_removal = nonsensitive(var.join_token == "")
+
   # A machine that only stops would keep its disk, which is billed.
   on_shutdown = var.power_off_after_seconds > 0 ? "terminate" : null
 }
 
 module "offer" {
   source        = "./offer"
+  count         = local.is_removal ? 0 : 1
   instance_type = var.instance_type
   subnet_id     = var.subnet_id
   zone          = var.location.zone
@@ -55,7 +60,7 @@ module "machines" {
 resource "aws_security_group" "member" {
   name        = local.name
   description = "Traffic between the machines of ${var.member}"
-  vpc_id      = module.offer.vpc_id
+  vpc_id      = one(module.offer[*].vpc_id)
 
   ingress {
     protocol  = "-1"
