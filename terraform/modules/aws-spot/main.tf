@@ -29,11 +29,124 @@ locals {
   on_shutdown = var.power_off_after_seconds > 0 ? "terminate" : null
 }
 
+# The defaults for a pool that names no subnet or no image. Other pools make none of these calls, and need no permission for them.
+locals {
+  finds_subnet = var.subnet_id == null && !local.is_removal
+  finds_image  = var.image == null && !local.is_removal
+  image_name   = "Deep Learning Base OSS Nvidia Driver GPU AMI (Ubuntu 24.04)"
+
+  subnet_id = try(data.aws_subnet.default[0].id, var.subnet_id)
+  # The newest image is listed first. The provider demands an image even for a removal.
+  image = try(data.aws_ami_ids.default[0].ids[0], coalesce(var.image, "unused"))
+
+  # An internet gateway serves only machines with public addresses. Any other default route is taken to lead to NAT.
+  default_routes    = [for route in flatten(data.aws_route_table.default[*].routes) : route if route.cidr_block == "0.0.0.0/0"]
+  internet_gateways = [for route in local.default_routes : route.gateway_id if can(regex("^igw-", route.gateway_id))]
+  public_ip         = coalesce(var.public_ip, length(local.internet_gateways) > 0)
+}
+
+data "aws_ami_ids" "default" {
+  count  = local.finds_image ? 1 : 0
+  owners = ["amazon"]
+
+  filter {
+    name   = "name"
+    values = ["${local.image_name} ????????"]
+  }
+
+  filter {
+    name   = "state"
+    values = ["available"]
+  }
+
+  lifecycle {
+    postcondition {
+      condition     = length(self.ids) > 0
+      error_message = "${var.location.region} has no ${local.image_name}: set the variable image to an AMI with NVIDIA's driver and container toolkit."
+    }
+  }
+}
+
+# Unlike a single subnet, a list can be empty without an error of the provider, so the message can name the next step.
+data "aws_subnets" "default" {
+  count = local.finds_subnet ? 1 : 0
+
+  filter {
+    name   = "availability-zone"
+    values = [var.location.zone]
+  }
+
+  filter {
+    name   = "default-for-az"
+    values = ["true"]
+  }
+
+  lifecycle {
+    postcondition {
+      condition     = length(self.ids) > 0
+      error_message = "${var.location.zone} has no default subnet: set the variable subnet_id, or run `aws ec2 create-default-vpc` (`create-default-subnet` if that VPC exists)."
+    }
+  }
+}
+
+data "aws_subnet" "default" {
+  count = local.finds_subnet ? 1 : 0
+  id    = one(data.aws_subnets.default[0].ids)
+}
+
+data "aws_route_tables" "associated" {
+  count = local.finds_subnet ? 1 : 0
+
+  filter {
+    name   = "association.subnet-id"
+    values = [local.subnet_id]
+  }
+}
+
+data "aws_route_table" "default" {
+  count          = local.finds_subnet ? 1 : 0
+  vpc_id         = data.aws_subnet.default[0].vpc_id
+  route_table_id = one(data.aws_route_tables.associated[0].ids)
+
+  # A subnet without a table of its own uses the VPC's main table.
+  dynamic "filter" {
+    for_each = length(data.aws_route_tables.associated[0].ids) == 0 ? [1] : []
+    content {
+      name   = "association.main"
+      values = ["true"]
+    }
+  }
+
+  lifecycle {
+    postcondition {
+      condition     = contains(self.routes[*].cidr_block, "0.0.0.0/0")
+      error_message = "The default subnet has no route to the internet: route 0.0.0.0/0 in ${self.id} to an internet gateway, or set the variable subnet_id."
+    }
+  }
+}
+
+# A route stays in its table when its gateway is detached or deleted.
+data "aws_internet_gateway" "default" {
+  count               = local.finds_subnet ? length(local.internet_gateways) : 0
+  internet_gateway_id = local.internet_gateways[0]
+
+  lifecycle {
+    precondition {
+      condition     = local.public_ip
+      error_message = "The default subnet reaches the internet only with public addresses: remove the variable public_ip, or set subnet_id to a subnet with NAT."
+    }
+    postcondition {
+      condition     = contains(self.attachments[*].vpc_id, data.aws_subnet.default[0].vpc_id)
+      error_message = "${self.internet_gateway_id} is detached from the default VPC: run `aws ec2 attach-internet-gateway`, or set the variable subnet_id."
+    }
+  }
+}
+
 module "offer" {
   source        = "./offer"
   count         = local.is_removal ? 0 : 1
   instance_type = var.instance_type
-  subnet_id     = var.subnet_id
+  subnet_id     = local.subnet_id
   zone          = var.location.zone
   is_spot       = local.is_spot
   price_cap     = var.price_cap
@@ -78,11 +191,11 @@ resource "aws_security_group" "member" {
 }
 
 resource "aws_instance" "control" {
-  ami                         = var.image
+  ami                         = local.image
   instance_type               = var.control_type
-  subnet_id                   = var.subnet_id
+  subnet_id                   = local.subnet_id
   vpc_security_group_ids      = [aws_security_group.member.id]
-  associate_public_ip_address = var.public_ip
+  associate_public_ip_address = local.public_ip
   user_data                   = module.machines.control
   tags                        = { Name = "${var.member}-control" }
 
@@ -107,11 +220,11 @@ resource "aws_instance" "control" {
 
 resource "aws_instance" "gpu" {
   count                       = local.shape.count
-  ami                         = var.image
+  ami                         = local.image
   instance_type               = var.instance_type
-  subnet_id                   = var.subnet_id
+  subnet_id                   = local.subnet_id
   vpc_security_group_ids      = [aws_security_group.member.id]
-  associate_public_ip_address = var.public_ip
+  associate_public_ip_address = local.public_ip
   user_data                   = module.machines.workers[count.index]
   tags                        = { Name = "${var.member}-${count.index}" }
 

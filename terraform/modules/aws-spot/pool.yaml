@@ -5,8 +5,6 @@ spec:
   module: aws-spot
   variables:
     instance_type: p4d.24xlarge
-    subnet_id: subnet-0123456789abcdef0
-    image: ami-0123456789abcdef0
     muster_url: https://downloads.example.com/muster
     muster_sha256: "0000000000000000000000000000000000000000000000000000000000000000"
     hub_url: https://hub.example.com:7451

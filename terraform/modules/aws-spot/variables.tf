@@ -6,13 +6,15 @@ variable "instance_type" {
 }
 
 variable "subnet_id" {
-  description = "A subnet in spec.location.zone."
+  description = "A subnet in spec.location.zone. The zone's default subnet if not set."
   type        = string
+  default     = null
 }
 
 variable "image" {
-  description = "Id of a Debian or Ubuntu AMI with NVIDIA's driver and container toolkit."
+  description = "Id of a Debian or Ubuntu AMI with NVIDIA's driver and container toolkit. Amazon's newest Deep Learning Base AMI if not set."
   type        = string
+  default     = null
 }
 
 variable "muster_url" {
@@ -50,9 +52,9 @@ variable "disk_gib" {
 }
 
 variable "public_ip" {
-  description = "Whether the machines get public addresses. Without them the subnet needs NAT."
+  description = "Whether the machines get public addresses. Without them the subnet needs NAT. If not set, they do only without subnet_id, behind an internet gateway."
   type        = bool
-  default     = false
+  default     = null
 }
 
 variable "power_off_after_seconds" {
