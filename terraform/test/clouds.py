@@ -178,6 +178,10 @@ class GoogleCloud(Cloud):
     def test_spot_keeps_the_contract(self):
         self.assertEqual(self.failures(example("gcp-spot")), "")
 
+    def test_spot_with_a_named_subnetwork_and_image_looks_up_no_defaults(self):
+        google.refuse = lambda request: (request.path.endswith("/subnetworks") or "/family/" in request.path) and (403, "not in the role")
+        self.assertEqual(self.failures(example("gcp-spot", subnetwork="own", image="my-project/ubuntu-nvidia")), "")
+
     def assert_gets_notice(self, pool, field):
         """Checks the requests for the GPU machines: `field` of their scheduling, and their boot script."""
         google.created.clear()

@@ -95,8 +95,12 @@ class Google:
         if name in ("instances", "firewalls", "nodePools", "instanceGroupManagers"):
             found = [one for at, one in self.resources.items() if at.startswith(path + "/")]
             return 200, {"nodePools" if name == "nodePools" else "items": found}
+        network = self.url + "/compute/v1/projects/my-project/global/networks/default"
+        if name == "subnetworks":
+            return 200, {"items": [{"name": "default", "selfLink": link + "/default", "network": network}]}
+        if kind == "family":
+            return 200, {"name": name + "-v1", "selfLink": link.replace("/family/", "/") + "-v1"}
         if kind in ("zones", "subnetworks", "images", "disks", "clusters"):
-            network = self.url + "/compute/v1/projects/my-project/global/networks/default"
             return 200, {"name": name, "selfLink": link, "network": network, "region": "us-central1", "status": "RUNNING"}
         return (200, self.resources[path]) if path in self.resources else (404, None)
 

@@ -1,6 +1,15 @@
 # Run with terraform/test/run, which supplies the provider and the hub's variables.
 
 mock_provider "google" {
+  mock_data "google_compute_image" {
+    defaults = { self_link = "newest" }
+  }
+  mock_data "google_compute_subnetworks" {
+    defaults = { subnetworks = [{
+      name        = "default", self_link = "found", network = "default", network_name = "default", network_self_link = "default",
+      description = "", ip_cidr_range = "10.128.0.0/20", private_ip_google_access = false
+    }] }
+  }
   mock_data "google_compute_machine_types" {
     defaults = {
       machine_types = [{
@@ -54,6 +63,79 @@ run "refuses_a_notice_that_it_cannot_request" {
     preemption_notice = true
   }
   expect_failures = [google_compute_instance.gpu]
+}
+
+run "keeps_a_named_subnetwork_and_image" {
+  command = plan
+  assert {
+    condition = alltrue([
+      for one in concat([google_compute_instance.control], google_compute_instance.gpu) :
+      one.boot_disk[0].initialize_params[0].image == "image" && length(one.network_interface[0].access_config) == 0
+    ])
+    error_message = "The machines must use what the pool names, without public addresses."
+  }
+  assert {
+    condition     = length(data.google_compute_subnetworks.default) + length(data.google_compute_image.default) + length(google_compute_firewall.others) == 0
+    error_message = "Such a pool must need no further permission or quota."
+  }
+}
+
+run "finds_subnetwork_and_image" {
+  command = plan
+  variables {
+    subnetwork = null
+    image      = null
+  }
+  assert {
+    condition = alltrue([
+      for one in concat([google_compute_instance.control], google_compute_instance.gpu) :
+      one.boot_disk[0].initialize_params[0].image == "newest" && length(one.network_interface[0].access_config) == 1
+    ])
+    error_message = "The machines must get the newest image and public addresses."
+  }
+  assert {
+    condition     = google_compute_instance.gpu[0].network_interface[0].subnetwork == "found"
+    error_message = "The machines must be in the default subnetwork."
+  }
+  assert {
+    condition     = google_compute_firewall.others[0].priority < 65534 && one(google_compute_firewall.others[0].deny).protocol == "all"
+    error_message = "The default rules must not open the machines to the internet."
+  }
+}
+
+run "refuses_without_a_default_network" {
+  command = plan
+  variables {
+    subnetwork = null
+  }
+  override_data {
+    target = data.google_compute_subnetworks.default
+    values = { subnetworks = [] }
+  }
+  expect_failures = [data.google_compute_subnetworks.default]
+}
+
+run "refuses_private_machines_without_a_subnetwork" {
+  command = plan
+  variables {
+    subnetwork = null
+    public_ip  = false
+  }
+  expect_failures = [data.google_compute_subnetworks.default]
+}
+
+run "removes_without_lookups" {
+  command = plan
+  variables {
+    subnetwork = null
+    image      = null
+    public_ip  = false
+    join_token = ""
+  }
+  assert {
+    condition     = length(data.google_compute_subnetworks.default) + length(data.google_compute_image.default) == 0
+    error_message = "A failed lookup must not prevent a removal."
+  }
 }
 
 run "buys_spot_without_credentials" {

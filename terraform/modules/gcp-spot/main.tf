@@ -18,6 +18,10 @@ locals {
   shape   = var.nodes[0]
   is_spot = var.price_class == "spot"
 
+  # The hub gives no token to a removal. `terraform destroy` still reads data sources and checks their conditions, so those that
+  # only a new member needs are left out then.
+  is_removal = nonsensitive(var.join_token == "")
+
   # overrides/preemption_notice.tf replaces this.
   notice_seconds = 0
 
@@ -29,8 +33,46 @@ locals {
   }
 }
 
+locals {
+  uses_default_network = var.subnetwork == null
+  public_ip            = coalesce(var.public_ip, local.uses_default_network)
+
+  # A removal looks up no defaults, but the provider still demands a network.
+  subnetwork = try(
+    data.google_compute_subnetwork.this[0],
+    data.google_compute_subnetworks.default[0].subnetworks[0],
+    { network = "default", self_link = "default" },
+  )
+  image = try(data.google_compute_image.default[0].self_link, var.image)
+}
+
 data "google_compute_subnetwork" "this" {
-  name = var.subnetwork
+  count = local.uses_default_network ? 0 : 1
+  name  = var.subnetwork
+}
+
+# Unlike a single subnetwork, a list can be empty without an error of the provider, so the message can name the next step.
+# The provider cannot list a network's routes, so they are not checked.
+data "google_compute_subnetworks" "default" {
+  count  = local.uses_default_network && !local.is_removal ? 1 : 0
+  filter = "name = \"default\""
+
+  lifecycle {
+    precondition {
+      condition     = local.public_ip
+      error_message = "Machines without public addresses need Cloud NAT: remove the variable public_ip, or set subnetwork to one with NAT."
+    }
+    postcondition {
+      condition     = try(length(self.subnetworks), 0) > 0
+      error_message = "${var.project} has no default subnetwork in ${var.location.region}: set the variable subnetwork, or run `gcloud compute networks create default`."
+    }
+  }
+}
+
+data "google_compute_image" "default" {
+  count   = var.image == null && !local.is_removal ? 1 : 0
+  project = "deeplearning-platform-release"
+  family  = "common-cu129-ubuntu-2404-nvidia-580"
 }
 
 data "google_compute_machine_types" "gpu" {
@@ -67,11 +109,27 @@ module "machines" {
 resource "google_compute_firewall" "member" {
   name        = local.name
   description = "${var.hub}/${var.pool}/${var.intent}"
-  network     = data.google_compute_subnetwork.this.network
+  network     = local.subnetwork.network
   source_tags = [local.name]
   target_tags = [local.name]
 
   allow {
+    protocol = "all"
+  }
+}
+
+# The rules that come with the default network open SSH to the internet, with the priority 65534. This rule outranks only those,
+# so the member's rule and an administrator's own still admit their traffic.
+resource "google_compute_firewall" "others" {
+  count         = local.uses_default_network ? 1 : 0
+  name          = "${local.name}-others"
+  description   = google_compute_firewall.member.description
+  network       = local.subnetwork.network
+  priority      = 65533
+  source_ranges = ["0.0.0.0/0"]
+  target_tags   = [local.name]
+
+  deny {
     protocol = "all"
   }
 }
@@ -82,10 +140,11 @@ resource "google_compute_instance" "control" {
   labels       = local.tags
   tags         = google_compute_firewall.member.target_tags
   metadata     = { startup-script = module.machines.control }
+  depends_on   = [google_compute_firewall.others]
 
   boot_disk {
     initialize_params {
-      image  = var.image
+      image  = local.image
       size   = var.disk_gib
       type   = local.disk_types.control
       labels = local.tags
@@ -93,9 +152,9 @@ resource "google_compute_instance" "control" {
   }
 
   network_interface {
-    subnetwork = data.google_compute_subnetwork.this.self_link
+    subnetwork = local.subnetwork.self_link
     dynamic "access_config" {
-      for_each = var.public_ip ? [1] : []
+      for_each = local.public_ip ? [1] : []
       content {}
     }
   }
@@ -126,7 +185,7 @@ resource "google_compute_instance" "gpu" {
 
   boot_disk {
     initialize_params {
-      image  = var.image
+      image  = local.image
       size   = var.disk_gib
       type   = local.disk_types.gpu
       labels = local.tags
@@ -134,10 +193,10 @@ resource "google_compute_instance" "gpu" {
   }
 
   network_interface {
-    subnetwork = data.google_compute_subnetwork.this.self_link
+    subnetwork = local.subnetwork.self_link
     nic_type   = "GVNIC"
     dynamic "access_config" {
-      for_each = var.public_ip ? [1] : []
+      for_each = local.public_ip ? [1] : []
       content {}
     }
   }

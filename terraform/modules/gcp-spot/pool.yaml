@@ -6,8 +6,6 @@ spec:
   variables:
     project: my-project
     machine_type: a2-highgpu-8g
-    subnetwork: default
-    image: my-project/ubuntu-nvidia
     muster_url: https://downloads.example.com/muster
     muster_sha256: "0000000000000000000000000000000000000000000000000000000000000000"
     hub_url: https://hub.example.com:7451

@@ -21,6 +21,7 @@ includedPermissions:
 - compute.machineTypes.list
 - compute.networks.updatePolicy
 - compute.subnetworks.get
+- compute.subnetworks.list
 - compute.subnetworks.use
 - compute.subnetworks.useExternalIp
 - compute.zoneOperations.get

@@ -11,13 +11,15 @@ variable "machine_type" {
 }
 
 variable "subnetwork" {
-  description = "Name of a subnetwork in spec.location.region."
+  description = "Name of a subnetwork in spec.location.region. That of the default network if not set."
   type        = string
+  default     = null
 }
 
 variable "image" {
-  description = "A Debian or Ubuntu image with NVIDIA's driver and container toolkit: PROJECT/IMAGE."
+  description = "A Debian or Ubuntu image with NVIDIA's driver and container toolkit: PROJECT/IMAGE. Google's Deep Learning VM image if not set."
   type        = string
+  default     = null
 }
 
 variable "muster_url" {
@@ -55,9 +57,9 @@ variable "disk_gib" {
 }
 
 variable "public_ip" {
-  description = "Whether the machines get public addresses. Without them the subnet needs NAT."
+  description = "Whether the machines get public addresses. Without them the subnet needs NAT. If not set, they do only without subnetwork."
   type        = bool
-  default     = false
+  default     = null
 }
 
 variable "preemption_notice" {
