@@ -226,6 +226,7 @@ run "leaves_the_shutdown_of_spot_machines_alone" {
 }
 
 run "refuses_twins" {
+  command = plan
   override_data {
     target = data.aws_instances.tagged
     values = { ids = ["a", "b", "c", "d"] }
