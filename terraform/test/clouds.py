@@ -122,6 +122,19 @@ class Amazon(Cloud):
         self.assertEqual(self.running(), [])
         self.assertNotIn(INTENT, script("aws-spot", "list").stdout.splitlines())
 
+    def test_default_subnet_needs_a_route(self):
+        pool = example("aws-spot", image=self.image)
+        # Unlike EC2's default VPC, moto's has no internet gateway.
+        self.assertRegex(self.failures(pool), "^plan: .*has no route")
+        vpc = self.ec2.describe_subnets(SubnetIds=[self.subnet])["Subnets"][0]["VpcId"]
+        table = self.ec2.describe_route_tables(Filters=[{"Name": "vpc-id", "Values": [vpc]}])["RouteTables"][0]["RouteTableId"]
+        gateway = self.ec2.create_internet_gateway()["InternetGateway"]["InternetGatewayId"]
+        self.ec2.attach_internet_gateway(InternetGatewayId=gateway, VpcId=vpc)
+        self.ec2.create_route(RouteTableId=table, DestinationCidrBlock="0.0.0.0/0", GatewayId=gateway)
+        aws.actions.clear()
+        self.assertEqual(self.failures(pool), "")
+        self.assert_allowed("aws-spot")
+
     def test_node_group_keeps_the_contract(self):
         eks = boto3.client("eks")
         eks.create_cluster(name="training", roleArn="arn:aws:iam::123456789012:role/eks", resourcesVpcConfig={})

@@ -9,6 +9,8 @@ import re
 import threading
 from urllib.parse import parse_qs
 
+from moto.core import DEFAULT_ACCOUNT_ID
+from moto.ec2.models import ec2_backends
 from moto.server import DomainDispatcherApplication, create_backend_app
 from werkzeug.serving import make_server
 from werkzeug.wrappers import Request, Response
@@ -31,6 +33,15 @@ class Aws:
         self.refuse = lambda parameters: None
         self.url = serve(self)
 
+    @staticmethod
+    def refuse_as_ec2(parameters):
+        """Returns the error code of a call that moto accepts and EC2 does not."""
+        if parameters["Action"] == "ModifyInstanceAttribute" and "InstanceInitiatedShutdownBehavior.Value" in parameters:
+            instance = ec2_backends[DEFAULT_ACCOUNT_ID]["us-east-1"].get_instance(parameters["InstanceId"])
+            if instance.lifecycle == "spot":
+                return "UnsupportedOperation"
+        return None
+
     def __call__(self, environ, start):
         body = Request(environ).get_data()
         if b"Action=DescribeSpotPriceHistory" in body:
@@ -41,7 +52,7 @@ class Aws:
         if "/ec2/" in environ.get("HTTP_AUTHORIZATION", ""):
             parameters = {name: values[0] for name, values in parse_qs(body.decode()).items()}
             self.actions.add("ec2:" + parameters["Action"])
-            if code := self.refuse(parameters):
+            if code := self.refuse(parameters) or self.refuse_as_ec2(parameters):
                 error = f"<Response><Errors><Error><Code>{code}</Code><Message>refused</Message></Error></Errors></Response>"
                 return Response(error, 400)(environ, start)
         return self.moto(environ, start)
