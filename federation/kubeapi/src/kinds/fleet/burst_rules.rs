@@ -194,7 +194,7 @@ mod tests {
     fn a_pool_must_suit_its_module() {
         let cases = [
             changed("aws-spot", "/module", json!("./../mine")),
-            changed("aws-spot", "/variables/subnet_id", json!(null)),
+            changed("aws-spot", "/variables/instance_type", json!(null)),
             changed("aws-spot", "/variables/public_ip", json!("yes")),
             changed("aws-spot", "/variables/join_token", json!("x")),
             changed("aws-spot", "/location/provider", json!("gcp")),
@@ -210,7 +210,7 @@ mod tests {
         ];
         expect![[r#"
             spec.module: Invalid value: "./../mine": there is no such module; use process-cluster, aws-spot, gcp-spot, aws-node-group, gcp-node-pool, autoscaler, or ./NAME for your own
-            spec.variables.subnet_id: Required value: see terraform/modules/aws-spot/README.md
+            spec.variables.instance_type: Required value: see terraform/modules/aws-spot/README.md
             spec.variables[public_ip]: Invalid value: "yes": must be true or false
             spec.variables[join_token]: Invalid value: "x": is set by the hub: leave it out
             spec.location.provider: Invalid value: "gcp": must be aws for aws-spot
