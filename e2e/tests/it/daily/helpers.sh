@@ -25,7 +25,7 @@ cp -r "$CHECKOUT/examples" .
 
 # Flags that each new job gets.
 FLAGS=(--gpus 0 --cpus 0.1 --grace 3s)
-[ -z "${TOOLS-}" ] || FLAGS+=(--image "$IMAGE" -e "PATH=$TOOLS:/bin" -e USER=test -e OMP_NUM_THREADS=1 -e DO_NOT_TRACK=true)
+[ -z "${TOOLS-}" ] || FLAGS+=(--image "$IMAGE" -e "PATH=$TOOLS:/bin" -e OMP_NUM_THREADS=1 -e DO_NOT_TRACK=true)
 if [ -n "${LOGIN-}" ]; then
     kubectl create secret docker-registry login --docker-server "${IMAGE%%/*}" --docker-username "${LOGIN%%:*}" --docker-password "${LOGIN#*:}"
     FLAGS+=(--pull-secret login)

@@ -6,7 +6,7 @@
 TRAINERS=${TRAINERS:-$(echo {hf_trainer,lightning_fit,distributed,accelerate_fsdp,deepspeed_zero}:{1,2} orbax_manager:1)}
 
 cp "$CHECKOUT"/e2e/tests/it/daily/trainers/*.py examples/checkpoints
-VARIABLES=(OMP_NUM_THREADS=1 HF_HUB_OFFLINE=1 DS_ACCELERATOR=cpu ACCELERATE_USE_CPU=1)
+VARIABLES=(HF_HUB_OFFLINE=1 DS_ACCELERATOR=cpu ACCELERATE_USE_CPU=1)
 STOPS=${STOPS:-3}
 FLAGS=("${FLAGS[@]/#3s/10s}")
 for variable in "${VARIABLES[@]}"; do FLAGS+=(-e "$variable"); done
@@ -19,7 +19,7 @@ digest() {
 
 # oracle FOLDER PROGRAM RANKS IS_GANG: runs all ranks on this machine, in one folder.
 oracle() {
-    local rank ranks=() variables=("${VARIABLES[@]}" "PATH=$TOOLS:/bin")
+    local rank ranks=() variables=("${VARIABLES[@]}" OMP_NUM_THREADS=1 "PATH=$TOOLS:/bin")
     (($4 == 0)) || variables+=(WORLD_SIZE="$3" MUSTER_WORLD_SIZE="$3" LOCAL_RANK=0 LOCAL_WORLD_SIZE=1 MASTER_ADDR=127.0.0.1 MASTER_PORT=29611)
     cp -r examples/checkpoints "$1"
     mkdir "$1/out"
@@ -43,9 +43,9 @@ has_ticked() {
     (($(ticks "$1") > $2))
 }
 
-for trainer in $TRAINERS; do
-    program=${trainer%:*} pods=${trainer#*:} name=${trainer//[_:]/-}
-    [ "${1:-$program}" = "$program" ] || continue
+# compare TRAINER
+compare() {
+    trainer=$1 program=${1%:*} pods=${1#*:} name=${1//[_:]/-}
     launcher=torchrun gang=(--nodes "$pods")
     if [[ $trainer =~ ^(hf_trainer|lightning_fit|orbax_manager):1 ]]; then launcher=python gang=(); fi
     # Lightning needs no launcher.
@@ -65,6 +65,15 @@ for trainer in $TRAINERS; do
     (($(muster events "job/$name" | grep -c Resuming) > 0))
     muster outputs "$name" --to "$name"
     diff <(digest "$name-oracle") <(digest "$name")
-    muster delete job "$name"
-    echo "$trainer: equal"
+    echo "$trainer: equal after $SECONDS s"
+}
+
+# One failure must not hide the others. A function in a condition would ignore its errors, so it runs in the background.
+failed=()
+for trainer in $TRAINERS; do
+    [[ $trainer == "${1-}"* ]] || continue
+    compare "$trainer" &
+    wait $! || { failed+=("$trainer") && describe; }
+    kubectl delete jobs --all
 done
+test "${#failed[@]}" = 0
