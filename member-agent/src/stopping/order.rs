@@ -28,6 +28,17 @@ pub(super) struct Process {
     pub handles_sigterm: bool,
 }
 
+/// What the signal does to some work. Of several effects, the greatest counts.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Effect {
+    Nothing,
+    /// A shell that sleeps between its commands may be the program itself. Beside a program that handles the signal,
+    /// it is a monitor, such as a loop around `nvidia-smi`.
+    KillsIdleShell,
+    Handled,
+    KillsProgram,
+}
+
 /// The progress of one stop.
 pub(super) struct StopOrder {
     /// The process that adopts orphans.
@@ -37,6 +48,13 @@ pub(super) struct StopOrder {
     signalled: BTreeSet<(i32, u64)>,
     /// Whether the signal cuts a program off; `None` before the first step.
     has_killed: Option<bool>,
+}
+
+impl Effect {
+    /// Whether work ends without a chance to complete a save.
+    fn cuts_off(self) -> bool {
+        matches!(self, Effect::KillsIdleShell | Effect::KillsProgram)
+    }
 }
 
 impl StopOrder {
@@ -52,7 +70,8 @@ impl StopOrder {
     pub fn step(&mut self, table: &[Process], now_ms: u64) -> Vec<i32> {
         let mut tops: Vec<&Process> = children(table, self.root).collect();
         if self.has_killed.is_none() {
-            self.has_killed = Some(tops.iter().any(|top| is_cut_off(table, top)));
+            let effect = tops.iter().map(|top| effect_on(table, top)).max();
+            self.has_killed = Some(effect.is_some_and(Effect::cuts_off));
             tops.extend(children(table, OUTSIDE));
         }
         let mut due = Vec::new();
@@ -87,7 +106,8 @@ impl StopOrder {
             }
             due.push(process.pid);
             // This is the command of a trap, which may be copying a save.
-            if parent.is_some_and(|parent| parent.role == Role::Shell) && is_cut_off(table, process) {
+            if parent.is_some_and(|parent| parent.role == Role::Shell) && effect_on(table, process).cuts_off()
+            {
                 self.has_killed = Some(true);
             }
         }
@@ -111,18 +131,22 @@ impl StopOrder {
     }
 }
 
-/// Whether the work of a process ends at the signal, without a chance to complete a save.
-///
-/// A shell or a launcher has no work of its own while it waits for a program. A shell that only sleeps between its
-/// commands is the program itself.
-fn is_cut_off(table: &[Process], process: &Process) -> bool {
-    let works = |child: &&Process| !matches!(child.role, Role::Filter | Role::Bystander);
-    let commands: Vec<&Process> = children(table, process.pid).filter(works).collect();
+/// Returns the effect of the signal on the work of a process. A shell or a launcher has no work of its own while it
+/// waits for a program.
+fn effect_on(table: &[Process], process: &Process) -> Effect {
+    let of_commands = || {
+        children(table, process.pid).map(|command| effect_on(table, command)).max().unwrap_or(Effect::Nothing)
+    };
     match process.role {
-        Role::Filter | Role::Bystander => false,
-        Role::Program => !process.handles_sigterm,
-        _ if commands.is_empty() => !process.handles_sigterm,
-        _ => commands.iter().any(|command| is_cut_off(table, command)),
+        Role::Bystander => Effect::Nothing,
+        Role::Filter => of_commands(),
+        Role::Program if process.handles_sigterm => Effect::Handled,
+        Role::Program => Effect::KillsProgram,
+        Role::Shell | Role::Forwarder | Role::Spoiler | Role::Launcher => match of_commands() {
+            Effect::Nothing if process.handles_sigterm => Effect::Handled,
+            Effect::Nothing => Effect::KillsIdleShell,
+            effect => effect,
+        },
     }
 }
 

@@ -2,7 +2,7 @@
 //! that ends with `!` handles SIGTERM, and one that begins with `|` reads a pipe.
 
 use super::order::{Process, StopOrder};
-use super::roles::Role;
+use super::roles::{Input, Role};
 
 const HALFWAY_MS: u64 = 15_000;
 
@@ -15,7 +15,7 @@ fn table(text: &str) -> Vec<Process> {
             pid: pid.parse().unwrap(),
             parent: parent.parse().unwrap(),
             start_ticks: 0,
-            role: Role::of(&words, command.starts_with('|')),
+            role: Role::of(&words, if command.starts_with('|') { Input::FedPipe } else { Input::NoPipe }),
             handles_sigterm: command.ends_with('!'),
         }
     };
@@ -83,6 +83,7 @@ fn a_trap_runs_its_commands_undisturbed() {
 
 #[test]
 fn the_reader_of_a_log_outlives_the_program() {
+    check(&[(0, "2<1 bash, 3<2 python train.py!, 4<2 |bash", &[2, 3]), (100, "4<1 bash", &[4])]);
     check(&[
         (0, "2<1 bash, 3<2 python train.py!, 4<2 |tee log, 5<2 cat rows", &[2, 3, 5]),
         (100, "3<1 python train.py!, 4<1 |tee log", &[]),
@@ -106,6 +107,9 @@ fn a_program_without_a_handler_is_killed() {
         ("2<1 bash, 3<2 sh!, 4<3 sleep 1", false),
         ("2<1 python3 /bin/torchrun!, 3<2 python3 -u train.py", true),
         ("2<1 python3 -u -m torch.distributed.run!, 3<2 python3 -u train.py!", false),
+        ("2<1 bash, 3<2 bash, 4<3 sleep 5, 5<2 python train.py!", false),
+        ("2<1 bash, 3<2 python evaluate.py, 4<2 python train.py!", true),
+        ("2<1 bash, 3<2 yes, 4<2 |bash train.sh, 5<4 python train.py", true),
         ("2<1 time, 3<2 python train.py!", false),
         ("2<1 python train.py!, 3<0 vim", false),
     ] {

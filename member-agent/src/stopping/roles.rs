@@ -31,7 +31,19 @@ const LAUNCHERS: [&str; 8] = ["conda", "make", "mamba", "micromamba", "pixi", "s
 /// Programs that pass a log on if they read a pipe, as in `python train.py | tee train.log`.
 const FILTERS: [&str; 10] = ["awk", "cat", "gawk", "grep", "gzip", "sed", "stdbuf", "tee", "tr", "ts"];
 /// Programs that scripts commonly leave running, and that write no save.
-const BYSTANDERS: [&str; 6] = ["nvidia-smi", "sleep", "sshd", "tail", "tensorboard", "watch"];
+const BYSTANDERS: [&str; 11] = [
+    "date",
+    "gpustat",
+    "http.server",
+    "nvidia-smi",
+    "sleep",
+    "ssh-agent",
+    "sshd",
+    "tail",
+    "tensorboard",
+    "watch",
+    "yes",
+];
 
 /// The part that a process plays in a stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,11 +63,22 @@ pub(super) enum Role {
     Program,
 }
 
+/// The standard input of a process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Input {
+    /// A pipe that a live process of the pod has as its output.
+    FedPipe,
+    OtherPipe,
+    NoPipe,
+}
+
 impl Role {
-    /// `reads_pipe` tells whether its standard input is a pipe.
-    pub(super) fn of(words: &[&str], reads_pipe: bool) -> Role {
+    pub(super) fn of(words: &[&str], input: Input) -> Role {
         let name = program_name(words);
-        if SHELLS.contains(&name) {
+        if SHELLS.contains(&name) && input == Input::FedPipe {
+            // This is the loop in `python train.py | while read line`. It becomes a shell when the program has ended.
+            Role::Filter
+        } else if SHELLS.contains(&name) {
             Role::Shell
         } else if FORWARDERS.contains(&name) {
             Role::Forwarder
@@ -63,7 +86,7 @@ impl Role {
             Role::Spoiler
         } else if LAUNCHERS.contains(&name) {
             Role::Launcher
-        } else if FILTERS.contains(&name) && reads_pipe {
+        } else if FILTERS.contains(&name) && input != Input::NoPipe {
             Role::Filter
         } else if BYSTANDERS.contains(&name) {
             Role::Bystander
@@ -76,7 +99,7 @@ impl Role {
 /// Returns the name of the executable, or that of the script or module if the executable is Python.
 ///
 /// A script with `#!/bin/bash` has its interpreter as the first word, and a login shell's name begins with a dash.
-fn program_name<'a>(words: &[&'a str]) -> &'a str {
+pub(super) fn program_name<'a>(words: &[&'a str]) -> &'a str {
     let mut names = words.iter().map(|word| word.rsplit('/').next().unwrap_or_default());
     let executable = names.next().unwrap_or_default().trim_start_matches('-');
     if !executable.starts_with("python") {

@@ -1,16 +1,18 @@
 //! Reads the processes of a pod from `/proc`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::path::PathBuf;
 
 use nix::sys::signal::Signal;
 
 use super::order::{OUTSIDE, Process};
-use super::roles::Role;
+use super::roles::{Input, Role, program_name};
 use crate::shim::processes::all_processes;
 
 /// The words of a command line that can tell its role.
 const WORDS_MAX: usize = 8;
+const NAME_CHARS_MAX: usize = 40;
 
 /// Returns the live descendants of `root`. If it is the first process of its namespace, the commands of execs count too.
 pub(super) fn read(root: i32) -> Vec<Process> {
@@ -19,26 +21,53 @@ pub(super) fn read(root: i32) -> Vec<Process> {
         by_parent.entry(stat.parent).or_default().push((pid, stat));
     }
     let mut parents = if root == 1 { vec![root, OUTSIDE] } else { vec![root] };
-    let mut table = Vec::new();
+    let mut live = Vec::new();
     while let Some(parent) = parents.pop() {
         for (pid, stat) in by_parent.remove(&parent).unwrap_or_default() {
             parents.push(pid);
             if !stat.is_dead() {
-                let role = role_of(pid);
-                let handles_sigterm = handles_sigterm(pid);
-                table.push(Process { pid, parent, start_ticks: stat.start_ticks, role, handles_sigterm });
+                live.push((pid, stat));
             }
         }
     }
-    table
+    let fed_pipes: BTreeSet<PathBuf> =
+        live.iter().flat_map(|(pid, _)| [pipe(*pid, 1), pipe(*pid, 2)]).flatten().collect();
+    let processes = live.into_iter().map(|(pid, stat)| Process {
+        pid,
+        parent: stat.parent,
+        start_ticks: stat.start_ticks,
+        role: role_of(pid, &fed_pipes),
+        handles_sigterm: handles_sigterm(pid),
+    });
+    processes.collect()
 }
 
-fn role_of(pid: i32) -> Role {
-    let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-    let line = String::from_utf8_lossy(&line);
-    let words: Vec<&str> = line.split('\0').take(WORDS_MAX).collect();
-    let input = fs::read_link(format!("/proc/{pid}/fd/0")).unwrap_or_default();
-    Role::of(&words, input.to_string_lossy().starts_with("pipe:"))
+/// Returns the name of a process's program, for a message.
+pub(super) fn name_of(pid: i32) -> String {
+    program_name(&words(&command_line(pid))).escape_debug().take(NAME_CHARS_MAX).collect()
+}
+
+fn role_of(pid: i32, fed_pipes: &BTreeSet<PathBuf>) -> Role {
+    let input = match pipe(pid, 0) {
+        Some(pipe) if fed_pipes.contains(&pipe) => Input::FedPipe,
+        Some(_) => Input::OtherPipe,
+        None => Input::NoPipe,
+    };
+    Role::of(&words(&command_line(pid)), input)
+}
+
+fn command_line(pid: i32) -> String {
+    String::from_utf8_lossy(&fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default()).into_owned()
+}
+
+fn words(line: &str) -> Vec<&str> {
+    line.split('\0').take(WORDS_MAX).collect()
+}
+
+/// Returns the kernel's name for the pipe behind a descriptor, which both of its ends share.
+fn pipe(pid: i32, descriptor: u8) -> Option<PathBuf> {
+    let target = fs::read_link(format!("/proc/{pid}/fd/{descriptor}")).ok()?;
+    target.to_string_lossy().starts_with("pipe:").then_some(target)
 }
 
 /// Whether a process catches, ignores or blocks the signal. Each of the three masks has one bit per signal (proc(5)).

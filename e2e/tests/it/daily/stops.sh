@@ -8,7 +8,7 @@ cat >project/trainer <<'END'
 test -e out/state && echo "found $(cat out/state)" && exit
 sleep 600 &
 worker=$!
-trap 'sleep 1; kill -0 $worker && echo saved >out/state; kill $worker; exit 143' TERM
+trap 'sleep 1; kill -0 $worker && echo saving && echo saved >out/state; kill $worker; exit 143' TERM
 echo ready
 while :; do sleep 0.1; done
 END
@@ -23,7 +23,7 @@ survives() {
     prints 'found saved' muster logs "job/$1"
 }
 survives direct 'exec sh launch'
-survives behind 'sh launch; echo after'
+survives behind 'while :; do sleep 600; done & sh launch | while read -r line; do echo "$line"; done; echo after'
 survives trapping 'trap "echo trapped" TERM; sh launch & wait; wait' --setup 'export A=1'
 
 # A killed program leaves only what is marked, and the user learns why.
