@@ -109,6 +109,9 @@ pub struct ShimSpec {
     /// Whether such commands get a `/dev/shm` of their own.
     #[serde(default)]
     pub has_own_shared_memory: bool,
+    /// Whether the processes that its command leaves in the background get a moment to finish.
+    #[serde(default)]
+    pub awaits_background: bool,
     /// A folder for temporary files, which the shim creates and removes.
     #[serde(default)]
     pub temporary: Option<PathBuf>,

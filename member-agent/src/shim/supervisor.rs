@@ -1,5 +1,6 @@
 //! The loop of a shim: wait for input, deadline first, then everything else, until nothing of the pod is left.
 
+mod background;
 mod requests;
 mod stop;
 
@@ -49,6 +50,8 @@ pub(crate) struct Supervisor {
     life: Lifecycle,
     /// Processes left by ended containers while others still run.
     remains: Remains,
+    /// The background processes that the pod waits for after its command's success. Those listed at its end were killed.
+    background: Vec<String>,
     children_left: bool,
     started_at_ms: u64,
     /// When the pod's own active deadline passes.
@@ -86,6 +89,7 @@ impl Supervisor {
             stop: None,
             life: Lifecycle::new(&spec.containers, spec.restart),
             remains: Remains::of(&spec, isolation),
+            background: Vec::new(),
             children_left: false,
             started_at_ms: 0,
             overdue_at_boot_ms: None,
@@ -140,6 +144,7 @@ impl Supervisor {
             }
             self.answer_requests();
             self.let_sidecars_go(now);
+            self.await_background(now);
             self.sweep();
             // If a start misses the fence deadline, the next iteration ends the pod.
             let _too_late = self.start_due(SystemClock.now());
@@ -148,6 +153,9 @@ impl Supervisor {
         // Only the exit record remains. Arm the timers so that a shim frozen before writing it is resumed.
         self.wakes.arm(Some(in_ms(0)));
         let logged = self.finish_logs();
+        if logged {
+            self.log_killed_background();
+        }
         super::neighbours::remove_temporary(&self.spec);
         let record = self.exit_record(logged);
         self.persist(&record);
@@ -270,7 +278,8 @@ impl Supervisor {
 
     fn is_killing(&self) -> bool {
         let has_only_leftovers = self.life.is_over() && self.life.pids().next().is_none();
-        has_only_leftovers || self.stop.as_ref().is_some_and(|stop| stop.killed)
+        (has_only_leftovers && self.background.is_empty())
+            || self.stop.as_ref().is_some_and(|stop| stop.killed)
     }
 
     /// Writes changed container statuses for the agent. A failed write is retried on the next call.

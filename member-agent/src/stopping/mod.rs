@@ -8,6 +8,7 @@
 //! `order` decides and is pure. `table` reads the processes from `/proc`, and `roles` knows programs by their names.
 //! The shim of a process member and the wrapper in a Kubernetes Pod both drive a [`Stopping`].
 
+pub(crate) mod background;
 mod order;
 #[cfg(test)]
 mod order_tests;

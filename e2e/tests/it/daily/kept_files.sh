@@ -17,6 +17,15 @@ prints '^muster.log notes out/a/model out/best$' files plain
 prints '^1$' cat plain/out/best
 prints 'changed files' muster outputs plain --list
 
+# A background process gets a moment to finish, and the log names one that takes longer.
+prints 'warning: sh still ran' muster run --output late -- sh -c '(sleep 1; echo 1 >soon) & (sleep 600; echo 1 >never) &'
+prints '^muster.log soon$' files late
+
+# A deleted job still has its log.
+muster run --name deleted -- echo said
+muster delete job deleted
+prints 'was deleted.*said' muster logs job/deleted
+
 # The outputs keep their content, also for the next job.
 muster run --name both --workdir project --output both -- sh -c 'echo output >$MUSTER_OUTPUT/x; echo kept >y'
 prints '^muster.log x y$' files both

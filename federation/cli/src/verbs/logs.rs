@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use clap::Args;
 use futures::{StreamExt, TryStreamExt};
-use http::Method;
+use http::{Method, StatusCode};
 use serde_json::Value;
 
 pub use self::follow::Prefixed;
@@ -18,6 +18,7 @@ use self::streams::LogStreams;
 use super::hub::HubArgs;
 use super::pick::{JobName, WORK, WorkKind};
 use super::pipeline_steps;
+use super::screen::warn;
 use super::servers::{self, Server};
 use super::tracked_job::outcome;
 use super::url::{escape, with_query};
@@ -211,8 +212,15 @@ async fn replicas(api: &Api, part: &LogPart, server: &Server<'_>, prefix: bool) 
 
 async fn job(api: &Api, part: &LogPart, kind: WorkKind, name: &str, prefix: Prefix) -> anyhow::Result<Exit> {
     let reply = api.request(Method::GET, &part.job_path(kind, name), None).await?;
-    let job = reply.json()?;
     let whole_name = JobName { kind, namespace: api.namespace.clone(), name: name.to_owned() };
+    if reply.status == StatusCode::NOT_FOUND {
+        let stored = StoredLogs::of_deleted(api, &whole_name).await;
+        if !stored.is_empty() {
+            warn(&format!("muster: job {name} was deleted; this is its stored log"));
+            return stored.print(api, part, prefix).await.map(|()| Exit::Done);
+        }
+    }
+    let job = reply.json()?;
     let stored = || StoredLogs::find(api, &whole_name, &job);
     let silence = super::warnings::joined(&reply);
     let uid = job["metadata"]["uid"].as_str().unwrap_or_default();
@@ -254,8 +262,18 @@ async fn job(api: &Api, part: &LogPart, kind: WorkKind, name: &str, prefix: Pref
         pods.sort_by_key(|pod| pod.rank);
         return ranks(api, part, &pods).await;
     }
-    let prefix = prefix.if_several(pods.len() > 1);
-    for pod in &pods {
+    in_turn(api, part, &pods, prefix.if_several(pods.len() > 1), stored).await
+}
+
+/// Prints the log of each pod, from the store if its member fails.
+async fn in_turn<F: Future<Output = StoredLogs>>(
+    api: &Api,
+    part: &LogPart,
+    pods: &[JobPod],
+    prefix: Prefix,
+    stored: impl Fn() -> F,
+) -> anyhow::Result<Exit> {
+    for pod in pods {
         // Without any log, the hub's error says why.
         if pod.has_started || pods.iter().all(|pod| !pod.has_started) {
             let Err(failure) =

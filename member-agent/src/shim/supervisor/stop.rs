@@ -17,7 +17,7 @@ use crate::stopping::Stopping;
 
 /// A stop in progress.
 pub(super) struct Stop {
-    /// `None` if the pod finished by itself and only its sidecars are being stopped.
+    /// `None` if the pod finished by itself and only sidecars or background processes are left.
     pub reason: Option<StopReason>,
     pub message: String,
     pub kill_at_boot_ms: u64,

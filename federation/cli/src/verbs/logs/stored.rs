@@ -24,10 +24,23 @@ pub(super) struct StoredLogs(Vec<PodOutput>);
 impl StoredLogs {
     /// Finds none if the hub has no store, or the user may not read it.
     pub async fn find(api: &Api, name: &JobName, job: &Value) -> StoredLogs {
+        let mut logs = StoredLogs::under_name(api, name).await;
+        logs.0.retain(|item| job["metadata"]["uid"] == item.job_uid);
+        logs
+    }
+
+    /// Finds those of the last job that had a name.
+    pub async fn of_deleted(api: &Api, name: &JobName) -> StoredLogs {
+        let mut logs = StoredLogs::under_name(api, name).await;
+        let newest = logs.0.last().map(|item| item.job_uid.clone()).unwrap_or_default();
+        logs.0.retain(|item| item.job_uid == newest);
+        logs
+    }
+
+    async fn under_name(api: &Api, name: &JobName) -> StoredLogs {
         let all = list(api, name).await.unwrap_or_default();
         let logs = all.extras.into_iter().filter(|item| item.part == Some(PodPart::Log));
         let mut own = Vec::from_iter(all.items.into_iter().chain(all.earlier).chain(logs));
-        own.retain(|item| job["metadata"]["uid"] == item.job_uid);
         own.sort_by_cached_key(order);
         StoredLogs(own)
     }

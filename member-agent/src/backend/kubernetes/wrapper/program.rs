@@ -7,7 +7,7 @@ use std::os::fd::AsFd;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
 use std::process::{Command, ExitCode, ExitStatus};
-use std::time::{Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Context;
 use muster_model::Surroundings;
@@ -22,7 +22,7 @@ use super::{ORDERLY, Options, gather};
 use crate::shim::enter::environment_of;
 use crate::shim::error::start_error_code;
 use crate::shim::processes::all_processes;
-use crate::stopping::{LOOK_AGAIN_MS, Stopping};
+use crate::stopping::{LOOK_AGAIN_MS, Stopping, background};
 
 /// The kubelet shows this file's text in the container's status.
 const TERMINATION_LOG: &str = "/dev/termination-log";
@@ -72,6 +72,9 @@ pub(in super::super) fn wrap(options: &str, command: &[String]) -> anyhow::Resul
         stopping: None,
     };
     let status = family.attend(&signals)?;
+    if status.success() && family.stopping.is_none() {
+        await_background();
+    }
     if family.stopping.is_some_and(|stopping| stopping.is_orderly()) {
         let log = OpenOptions::new().append(true).open(TERMINATION_LOG);
         let _counts_as_killed = log.and_then(|mut log| log.write_all(ORDERLY.as_bytes()));
@@ -152,6 +155,21 @@ impl Family {
 
     fn now_ms(&self) -> u64 {
         u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
+    }
+}
+
+fn await_background() {
+    let until = Instant::now() + Duration::from_millis(background::PATIENCE_MS);
+    loop {
+        let names = background::names();
+        if names.is_empty() {
+            return;
+        }
+        if Instant::now() >= until {
+            eprintln!("{}", background::warning(&names));
+            return;
+        }
+        std::thread::sleep(Duration::from_millis(LOOK_AGAIN_MS.into()));
     }
 }
 
