@@ -148,12 +148,19 @@ impl Held {
         self.entry().content == Content::Folder
     }
 
+    /// Every rank may open a log to which only the first one writes. The others' empty copies must not replace it.
+    fn has_new_content(&self) -> bool {
+        self.is_written && self.entry().content != Content::File { bytes: 0 }
+    }
+
     /// Takes another pod's copy if it was written later.
     fn meet(&mut self, other: Held) {
         let versions = self.versions.wrapping_add(other.versions);
-        let differs = self.is_written && other.is_written && !is_same(self.entry(), other.entry());
+        let differs =
+            self.has_new_content() && other.has_new_content() && !is_same(self.entry(), other.entry());
         let is_contested = self.is_contested || differs;
-        if (other.is_written, other.entry().modified()) > (self.is_written, self.entry().modified()) {
+        let rank = |held: &Held| (held.is_written, held.has_new_content(), held.entry().modified());
+        if rank(&other) > rank(self) {
             *self = other;
         }
         self.versions = versions;

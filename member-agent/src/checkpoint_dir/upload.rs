@@ -266,7 +266,7 @@ impl Uploader {
     /// Tells the user about files that a restore will not bring back.
     fn warn_once(&mut self, look: &Look, choice: &Choice) {
         let mut left_out = look.pods.iter().flat_map(|(_, listing)| &listing.left_out);
-        let contested = choice.parts.iter().flat_map(Part::files).find(|held| held.is_contested);
+        let contested = choice.parts.iter().flat_map(|part| &part.entries).find(|held| held.is_contested);
         let message = match (contested, left_out.find(|name| !is_log(Path::new(name)))) {
             (Some(held), _) => format!(
                 "Several pods wrote {:?}, and only the last copy is kept. If each pod trains alone, start the program \

@@ -140,7 +140,7 @@ impl Upload {
     fn tell_unmatched(&self, rules: &KeepRules) {
         if self.reason == EndReason::Completed && !rules.has_checkpoints {
             let message = format!(
-                "Pod {} has written no file that --keep names: {}",
+                "Pod {} has written no file that --keep names: {} (environments and caches are not searched)",
                 self.origin.pod,
                 rules.keep.patterns.join(", ")
             );

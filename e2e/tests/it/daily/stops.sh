@@ -35,7 +35,8 @@ eventually prints ready muster logs job/killed
 interrupt killed
 succeeds killed
 prints 'found out/first$' muster logs job/killed
-prints 'LastSaveDropped.*--checkpoint-marker' muster events job/killed
+prints 'last save was not stored.*--checkpoint-marker' muster wait killed
+refuses 'nothing shows that .model. is whole' muster run --workdir project --checkpoint-dir out -- sh -c 'echo 1 >out/model; exit 3'
 
 # The Trainer's layout needs no flag and no settling, and a save without its marker stays behind.
 trainer='ls out/checkpoint-* 2>/dev/null && echo "found $(echo out/*)" && exit; mkdir out/checkpoint-1 out/checkpoint-2
@@ -69,11 +70,13 @@ in_rank 1 'touch go'
 in_rank 0 'touch go'
 eventually has './step-2/shard-0.distcp ./step-2/shard-1.distcp'
 eventually prints '^out/step-2$' in_rank 1 'echo out/*'
-in_rank 1 'touch out/last-1 over'
+in_rank 0 'echo first >out/train.log'
+in_rank 1 'touch out/train.log out/last-1 over'
 eventually refuses . in_rank 1 true
 in_rank 0 'touch out/last-0 over'
 succeeds gang
 muster outputs gang --to gang
+grep first gang/out/train.log
 test -e gang/out/last-0 -a -e gang/out/last-1 -a -e gang/out/step-2/shard-1.distcp
 
 # A job that waits for its source starts from the checkpoint at the end of that wait.

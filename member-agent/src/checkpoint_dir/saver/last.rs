@@ -21,7 +21,7 @@ const PEERS_PATIENCE: Duration = Duration::from_secs(10);
 /// How long a last checkpoint waits for exit codes.
 const CODES_PATIENCE: Duration = Duration::from_secs(30);
 /// The cause for files that a killed program may have been writing.
-const UNPROVEN: &str = "a process was killed, perhaps within the save; let the program handle SIGTERM, or set --checkpoint-marker";
+const UNPROVEN: &str = "a process was killed, perhaps within the save; let each program of the pod handle SIGTERM, or set --checkpoint-marker";
 
 /// An upload whose commit depends on how the programs have ended, which a kubelet tells only at the Pod's end.
 struct Undecided {
@@ -51,7 +51,7 @@ impl Saver {
             match last {
                 Some(Ok(last)) => undecided = last,
                 Some(Err(failure)) => self.tell_dropped(&pods, &failure),
-                None => self.note_dropped("its upload outlasted the grace period; raise --grace"),
+                None => self.note_dropped("the grace period ended before its upload; let all processes end on SIGTERM, or raise --grace"),
             }
         }
         self.succeeded.extend(pods.values().filter(|pod| pod.has_succeeded()).map(|pod| pod.index));
@@ -171,9 +171,14 @@ impl Saver {
         prepared.upload.abort().await;
     }
 
-    /// Says why the newest files of a stopped program are not in its checkpoint.
+    /// Says why the newest files of a stopped or failed program are not in its checkpoint.
     fn tell_dropped(&self, pods: &Roster, failure: &Failure) {
         if pods.values().all(|pod| pod.stop_by.is_none()) {
+            if let Failure::Obstacle(Obstacle::Changing(name) | Obstacle::Unfinished(name)) = failure {
+                self.note_dropped(&format!(
+                    "the program failed, and nothing shows that {name:?} is whole; --checkpoint-marker would"
+                ));
+            }
             return;
         }
         match failure {
@@ -186,8 +191,7 @@ impl Saver {
     }
 
     fn note_dropped(&self, cause: &str) {
-        let message =
-            format!("The last save was not stored, so the job continues from the one before: {cause}");
+        let message = format!("The last save was not stored, so only earlier ones can be restored: {cause}");
         self.slot.note(EventSeverity::Warning, "LastSaveDropped", message);
     }
 }

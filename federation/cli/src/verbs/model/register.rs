@@ -29,7 +29,7 @@ pub struct RegisterArgs {
     /// A job's outputs, a folder to upload, hf://ORG/MODEL or mlflow://NAME@ALIAS to copy, or s3://, gs:// or az://BUCKET/PREFIX to read in place
     #[arg(long, value_name = "job/NAME|FOLDER|URL")]
     from: String,
-    /// Take this path of the job's working folder, such as out/final [default: its outputs, or else its checkpoint folder]
+    /// Take the files that the job wrote at this path of its working folder, such as out/final [default: its outputs, or else its checkpoint folder]
     #[arg(long, value_name = "PATH")]
     path: Option<String>,
     /// The pod whose outputs to take, if several of the job's pods have some

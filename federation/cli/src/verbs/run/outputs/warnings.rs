@@ -82,7 +82,14 @@ fn is_news(event: &Value, stored: &[&PodOutput]) -> bool {
     match event["reason"].as_str() {
         Some("OutputsMissing") => of_pod.next().is_none(),
         Some("OutputsIncomplete") => of_pod.all(|item| item.left_out.is_none()),
-        Some("OutputsRemoved" | "FilesDropped" | "FilesIncomplete" | "NothingKept") => true,
+        Some(
+            "OutputsRemoved"
+            | "FilesDropped"
+            | "FilesIncomplete"
+            | "NothingKept"
+            | "CheckpointIncomplete"
+            | "LastSaveDropped",
+        ) => true,
         _ => false,
     }
 }
