@@ -28,7 +28,7 @@ pub struct Stage {
 /// The budget of the run of CI.
 pub const CI_MINUTES: u64 = 35;
 /// The budget of a run with `--full`.
-pub const FULL_MINUTES: u64 = 95;
+pub const FULL_MINUTES: u64 = 145;
 /// The stage that all runs need.
 pub const BUILD: &str = "build";
 /// The stages of `--quick`.
@@ -61,7 +61,7 @@ pub static STAGES: [Stage; 27] = [
     stage("kube-1",     &["cluster", "add-ons"],  0, 14, "kube -- nextest --profile kube-1"),
     stage("kube-2",     &["e2e", "add-ons"],      0, 16, "kube -- nextest --profile kube-2"),
     stage("manual",     &["kube-2"],              0,  4, "kube -- nextest --profile manual"),
-    stage("training",   &["manual"],              0, 25, "kube --no-add-ons --clusters 1 -- nextest --profile training"),
+    stage("training",   &["manual"],              0, 75, "kube --no-add-ons --clusters 1 -- nextest --profile training"),
     stage("models",     &["training"],            0, 10, "nextest --profile models"),
     stage("slurm",      &["models"],              0, 15, "nextest --profile slurm"),
     stage("workbench",  &["bench", "add-ons"],    0, 25, "kube --no-add-ons --clusters 1 -- nextest --profile workbench"),

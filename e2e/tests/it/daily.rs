@@ -14,6 +14,15 @@ use nix::unistd::Pid;
 use tokio::process::Command;
 
 const PATIENCE: Duration = Duration::from_mins(30);
+/// The sessions with real trainers. One session would not last long enough for all of them.
+pub const TRAINERS: [&str; 6] = [
+    "trainers:hf_trainer",
+    "trainers:lightning_fit",
+    "trainers:distributed",
+    "trainers:accelerate_fsdp",
+    "trainers:deepspeed_zero",
+    "trainers:orbax_manager",
+];
 
 /// A user's machine.
 pub struct Desk<'a> {
@@ -25,7 +34,7 @@ pub struct Desk<'a> {
 }
 
 impl Desk<'_> {
-    /// Runs a session in an empty home folder. The error is its output.
+    /// Runs a session, given as `NAME` or `NAME:ARGUMENT`, in an empty home folder. The error is its output.
     pub async fn run(&self, session: &str) -> Result<(), String> {
         let checkout = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         let folder = tempfile::tempdir().unwrap();
@@ -37,7 +46,11 @@ impl Desk<'_> {
         let log = File::create(home.join("session.log")).unwrap();
 
         let mut shell = Command::new("bash");
-        shell.arg(checkout.join(format!("e2e/tests/it/daily/{session}.sh"))).current_dir(home);
+        let (name, argument) = session.split_once(':').unwrap_or((session, ""));
+        shell
+            .arg(checkout.join(format!("e2e/tests/it/daily/{name}.sh")))
+            .args(argument.split_whitespace())
+            .current_dir(home);
         shell.env("BASH_ENV", checkout.join("e2e/tests/it/daily/helpers.sh")).env("CHECKOUT", &checkout);
         shell.env("HUB_STATE", &self.federation.dir).envs(self.variables.clone());
         shell.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log);

@@ -46,10 +46,7 @@ fn machines_join_upgrade_and_leave_over_ssh() {
 fn real_trainers_end_as_in_one_folder() {
     let Some([python]) = or_skip([Tool::Training]) else { return };
     let environment = python.with_file_name("training-environment");
-    // One sandbox does not last long enough for all of them.
-    for program in
-        ["hf_trainer", "lightning_fit", "distributed", "accelerate_fsdp", "deepspeed_zero", "orbax_manager"]
-    {
-        passes(&format!("programs.sh '{}' trainers:{program}", environment.display()));
+    for session in crate::daily::TRAINERS {
+        passes(&format!("programs.sh '{}' {session}", environment.display()));
     }
 }

@@ -15,7 +15,7 @@ use serde_json::json;
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 use super::world::{CLUSTER, LAB, World, succeeded};
-use crate::daily::Desk;
+use crate::daily::{Desk, TRAINERS};
 use crate::kube::{PATIENCE, TURN};
 
 const INTERRUPTIONS: u64 = 20;
@@ -72,12 +72,12 @@ async fn files_stops_and_surroundings_work_on_a_cluster() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn real_trainers_end_as_in_one_folder_on_a_machine() {
-    pass(&[("trainers", LAB)]).await;
+    pass(&TRAINERS.map(|session| (session, LAB))).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn real_trainers_end_as_in_one_folder_on_a_cluster() {
-    pass(&[("trainers", CLUSTER)]).await;
+    pass(&TRAINERS.map(|session| (session, CLUSTER))).await;
 }
 
 /// Runs sessions of `daily/`, each in its region.
@@ -130,7 +130,7 @@ async fn survives(job: &str, page: &str) {
     let flags =
         flags.replace("IMAGE", &image).replace("--gpus 8", "--gpus 0 --cpus 0.1").replace("--spot", "");
     let flags = format!(
-        "{flags} -e PATH={}/bin:/bin -e OMP_NUM_THREADS=1 -e USER=test -e HF_HUB_OFFLINE=1",
+        "{flags} -e PATH={}/bin:/bin -e OMP_NUM_THREADS=1 -e HF_HUB_OFFLINE=1",
         environment.display()
     );
     succeeded(
