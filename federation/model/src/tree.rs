@@ -116,6 +116,7 @@ pub struct OutputDetails {
 
 /// A change to the trees.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "a `Command` holds it in a box")]
 pub enum TreeCommand {
     /// Reserves room for an upload. It can be repeated.
     Open(OpenUpload),

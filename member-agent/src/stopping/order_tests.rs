@@ -15,7 +15,7 @@ fn table(text: &str) -> Vec<Process> {
             pid: pid.parse().unwrap(),
             parent: parent.parse().unwrap(),
             start_ticks: 0,
-            role: Role::of(&words, if command.starts_with('|') { Input::FedPipe } else { Input::NoPipe }),
+            role: Role::of(&words, if command.starts_with('|') { Input::FedPipe } else { Input::File }),
             handles_sigterm: command.ends_with('!'),
         }
     };

@@ -69,7 +69,8 @@ pub(super) enum Input {
     /// A pipe that a live process of the pod has as its output.
     FedPipe,
     OtherPipe,
-    NoPipe,
+    /// Anything else, such as a terminal or `/dev/null`.
+    File,
 }
 
 impl Role {
@@ -86,7 +87,7 @@ impl Role {
             Role::Spoiler
         } else if LAUNCHERS.contains(&name) {
             Role::Launcher
-        } else if FILTERS.contains(&name) && input != Input::NoPipe {
+        } else if FILTERS.contains(&name) && input != Input::File {
             Role::Filter
         } else if BYSTANDERS.contains(&name) {
             Role::Bystander

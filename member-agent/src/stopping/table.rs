@@ -51,7 +51,7 @@ fn role_of(pid: i32, fed_pipes: &BTreeSet<PathBuf>) -> Role {
     let input = match pipe(pid, 0) {
         Some(pipe) if fed_pipes.contains(&pipe) => Input::FedPipe,
         Some(_) => Input::OtherPipe,
-        None => Input::NoPipe,
+        None => Input::File,
     };
     Role::of(&words(&command_line(pid)), input)
 }

@@ -49,11 +49,11 @@ pub struct Patterns(Gitignore);
 
 impl Pruning {
     /// Prunes a complete listing.
-    pub(crate) fn apply(&self, entries: Vec<Listed>, seen_as: &Path) -> Vec<Listed> {
+    pub(crate) fn apply(&self, entries: &[Listed], seen_as: &Path) -> Vec<Listed> {
         let has = |name: PathBuf| entries.binary_search_by(|listed| listed.entry.name.cmp(&name)).is_ok();
         let mut skipped: Option<&Path> = None;
         let mut kept = Vec::new();
-        for listed in &entries {
+        for listed in entries {
             let name = listed.entry.name.as_path();
             if skipped.is_some_and(|folder| name.starts_with(folder)) {
                 continue;

@@ -99,7 +99,7 @@ impl Folder for PipedFolder {
         known.clone_from(&listing.entries);
         // An older helper lists everything.
         if let Some(pruning) = &self.place.pruning {
-            listing.entries = pruning.apply(listing.entries, &self.place.seen_as);
+            listing.entries = pruning.apply(&listing.entries, &self.place.seen_as);
         }
         Ok(listing)
     }

@@ -84,7 +84,7 @@ fn environments_and_caches_are_left_out_unless_a_pattern_names_them() {
     let pruning = Pruning { paths: vec!["ckpt".into()], patterns: vec![".cache/*".to_owned()] };
     let pruned = run(LocalFolder { pruning: Some(pruning.clone()), ..live(&base) }.list()).unwrap().entries;
     assert_eq!(names(&pruned), ".cache/a build/a src/a");
-    assert_eq!(pruning.apply(run(live(&base).list()).unwrap().entries, Path::new("/pod/out")), pruned);
+    assert_eq!(pruning.apply(&run(live(&base).list()).unwrap().entries, Path::new("/pod/out")), pruned);
 }
 
 #[test]
