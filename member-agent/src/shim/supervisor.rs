@@ -148,7 +148,10 @@ impl Supervisor {
             self.sweep();
             // If a start misses the fence deadline, the next iteration ends the pod.
             let _too_late = self.start_due(SystemClock.now());
-            self.tell_containers();
+            // A reader of the log stops at the container's end, and would miss the lines of background processes.
+            if self.background.is_empty() {
+                self.tell_containers();
+            }
         }
         // Only the exit record remains. Arm the timers so that a shim frozen before writing it is resumed.
         self.wakes.arm(Some(in_ms(0)));
@@ -156,6 +159,7 @@ impl Supervisor {
         if logged {
             self.log_killed_background();
         }
+        self.tell_containers();
         super::neighbours::remove_temporary(&self.spec);
         let record = self.exit_record(logged);
         self.persist(&record);
