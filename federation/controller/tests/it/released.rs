@@ -16,6 +16,7 @@
 
 mod level_12;
 mod level_33;
+mod level_54;
 mod reconcilers;
 mod release;
 
@@ -130,21 +131,18 @@ fn objects_of_releases_are_shown_whole() {
 
 /// Whether the recording of a release must have an object of this kind.
 fn is_recorded(release: &Release, kind: &str) -> bool {
-    let is_newer = match release.name {
-        "9d9a8e9" => KINDS_AFTER_9D9A8E9.contains(&kind) || KINDS_AFTER_F995BD20.contains(&kind),
-        "f995bd20" => KINDS_AFTER_F995BD20.contains(&kind),
-        _ => false,
+    let later: &[&[&str]] = match release.name {
+        "9d9a8e9" => &[&KINDS_AFTER_9D9A8E9, &KINDS_AFTER_F995BD20, &KINDS_AFTER_12ECDDB6],
+        "f995bd20" => &[&KINDS_AFTER_F995BD20, &KINDS_AFTER_12ECDDB6],
+        "12ecddb6" => &[&KINDS_AFTER_12ECDDB6],
+        _ => &[],
     };
+    let is_newer = later.iter().any(|kinds| kinds.contains(&kind));
     !is_newer && !KINDS_IN_NO_RECORDING.contains(&kind)
 }
 
 /// Kinds of which no recording has an object. A kind that is newer than all releases belongs here.
-const KINDS_IN_NO_RECORDING: [&str; 12] = [
-    // These are newer than all releases.
-    "ClusterServingRuntime",
-    "ServingRuntime",
-    "PipelineRun",
-    "PipelineSchedule",
+const KINDS_IN_NO_RECORDING: [&str; 8] = [
     // The hub refuses or derives these.
     "ResourceClaim",
     "CustomResourceDefinition",
@@ -157,6 +155,10 @@ const KINDS_IN_NO_RECORDING: [&str; 12] = [
     // This needs a spot notice from a cloud.
     kinds::INTERRUPTIONS,
 ];
+
+/// Kinds that the third release did not have.
+const KINDS_AFTER_12ECDDB6: [&str; 4] =
+    ["ClusterServingRuntime", "ServingRuntime", "PipelineRun", "PipelineSchedule"];
 
 /// Kinds that the second release did not have.
 const KINDS_AFTER_F995BD20: [&str; 15] = [

@@ -1,4 +1,4 @@
-# Two steps, in the form that Kubeflow's compiler writes.
+# One step, in the form that Kubeflow's compiler writes.
 schemaVersion: 2.1.0
 sdkVersion: kfp-2.14.0
 pipelineInfo: {name: steps}
@@ -11,4 +11,3 @@ root:
   dag:
     tasks:
       one: {taskInfo: {name: one}, componentRef: {name: comp-step}}
-      two: {taskInfo: {name: two}, componentRef: {name: comp-step}, dependentTasks: [one]}

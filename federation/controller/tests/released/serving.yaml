@@ -75,3 +75,17 @@ spec:
       image: i
       command: [sleep, "600"]
       readinessProbe: {exec: {command: ["true"]}, periodSeconds: 1}
+---
+apiVersion: serving.kserve.io/v1alpha1
+kind: ServingRuntime
+metadata: {name: own, namespace: team-c}
+spec:
+  supportedModelFormats: [{name: table}]
+  containers: [{name: kserve-container, image: i, command: [sleep, "600"]}]
+---
+apiVersion: serving.kserve.io/v1alpha1
+kind: ClusterServingRuntime
+metadata: {name: shared}
+spec:
+  supportedModelFormats: [{name: table}]
+  containers: [{name: kserve-container, image: i, command: [sleep, "600"]}]

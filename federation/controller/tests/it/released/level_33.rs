@@ -26,7 +26,7 @@ const FILES: [&str; 5] = [
 ];
 
 /// Reads all trees from the folder of a store. Returns the name and the text of each file.
-async fn stored_files(state: &State, store: &Path) -> Vec<String> {
+pub async fn stored_files(state: &State, store: &Path) -> Vec<String> {
     let objects = Arc::new(LocalFileSystem::new_with_prefix(store).expect("a folder"));
     let mut files = BTreeSet::new();
     for object in state.list(&Kind::new(kinds::TREE), None, None) {

@@ -11,7 +11,7 @@ use muster_proto::log::read_snapshot;
 use tempfile::TempDir;
 
 /// The commits that count as released, oldest first.
-const NAMES: [&str; 3] = ["9d9a8e9", "f995bd20", "12ecddb6"];
+const NAMES: [&str; 4] = ["9d9a8e9", "f995bd20", "12ecddb6", "8b4c3e4b"];
 
 /// The stored files of one release.
 pub struct Release {
