@@ -1,6 +1,8 @@
 # shellcheck shell=bash disable=SC2016
 # A program finds what it would on a machine of its own.
 
+# On a busy cluster, the upload after a stop takes longer than the usual grace period.
+FLAGS=("${FLAGS[@]/#3s/10s}")
 mkdir project data
 echo rows >data/part
 
