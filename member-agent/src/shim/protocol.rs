@@ -12,7 +12,7 @@ pub enum Request {
     Status,
     /// A later fence deadline.
     Renew(FenceGrant),
-    /// Sends SIGTERM in the order of [`crate::stopping`], and SIGKILL after the grace period.
+    /// Sends SIGTERM in the order of the module `stopping`, and SIGKILL after the grace period.
     Stop {
         /// Milliseconds between SIGTERM and SIGKILL.
         grace_ms: u64,
