@@ -2,11 +2,10 @@
 # Real trainers, each behind a script and stopped at random moments, end as they do uninterrupted in one local folder.
 # TRAINERS has words such as hf_trainer:2, a program and its number of pods. An argument selects one program.
 
-# Orbax joins the parts of all ranks on its first one, so a gang of it needs a shared volume.
-TRAINERS=${TRAINERS:-$(echo {hf_trainer,lightning_fit,distributed,accelerate_fsdp,deepspeed_zero}:{1,2} orbax_manager:1)}
+TRAINERS=${TRAINERS:-$(echo {hf_trainer,lightning_fit,distributed,accelerate_fsdp,deepspeed_zero}:{1,2} orbax_manager:1 orbax_manager_sharded:2)}
 
 cp "$CHECKOUT"/e2e/tests/it/daily/trainers/*.py examples/checkpoints
-VARIABLES=(HF_HUB_OFFLINE=1 DS_ACCELERATOR=cpu ACCELERATE_USE_CPU=1)
+VARIABLES=(JAX_PLATFORMS=cpu HF_HUB_OFFLINE=1 DS_ACCELERATOR=cpu ACCELERATE_USE_CPU=1)
 STOPS=${STOPS:-3}
 FLAGS=("${FLAGS[@]/#3s/10s}")
 for variable in "${VARIABLES[@]}"; do FLAGS+=(-e "$variable"); done
@@ -48,8 +47,8 @@ compare() {
     trainer=$1 program=${1%:*} pods=${1#*:} name=${1//[_:]/-}
     launcher=torchrun gang=(--nodes "$pods")
     if [[ $trainer =~ ^(hf_trainer|lightning_fit|orbax_manager):1 ]]; then launcher=python gang=(); fi
-    # Lightning needs no launcher.
-    [ "$trainer" != lightning_fit:2 ] || launcher=python
+    # Lightning and JAX need no launcher.
+    [[ ! $program =~ ^(lightning|orbax) ]] || launcher=python
 
     oracle "$name-oracle" "$program" "$pods" "${#gang[@]}"
 
