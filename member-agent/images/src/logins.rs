@@ -43,7 +43,7 @@ enum Credential {
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Helpers {
-    /// By registry.
+    /// The name of the helper for each registry.
     cred_helpers: BTreeMap<String, String>,
     /// The helper for all other registries.
     creds_store: String,

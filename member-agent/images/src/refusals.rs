@@ -6,7 +6,7 @@ use oci_client::errors::{OciDistributionError, OciErrorCode};
 /// A registry chooses the text of its errors.
 const REASON_CHARS_MAX: usize = 300;
 
-/// Says what a registry's error means, and what to do.
+/// Returns the message for the job's user. An unknown error is quoted, and shortened.
 pub(crate) fn explain(error: OciDistributionError) -> anyhow::Error {
     const DENIED: &str = "the registry denies access; check the name, and name a login in imagePullSecrets";
     const UNKNOWN: &str = "the registry does not have it; check the name and the tag";

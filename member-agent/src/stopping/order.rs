@@ -28,7 +28,7 @@ pub(super) struct Process {
     pub handles_sigterm: bool,
 }
 
-/// What the signal does to some work. Of several effects, the greatest counts.
+/// The effect of SIGTERM on a process and its commands. Among several processes, the latest variant counts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Effect {
     Nothing,
