@@ -22,8 +22,12 @@ async fn take(site: &Site, ada: &User, object: &str, title: &str) -> Value {
     let head = site.admin.view("audit?last=1").await["head"].clone();
     ada.send(&offer["request"]).await;
     let records = site.admin.view(&format!("audit?user=ada&after={head}")).await;
+    // The hub repeats a patch that loses against a status update, and the log records each try.
+    let is_conflict =
+        |record: &&Value| record["refused"].as_str().is_some_and(|why| why.contains("is at revision"));
+    let record = array(&records["records"]).iter().find(|record| !is_conflict(record));
     assert!(
-        records["records"][0]["refused"].is_null() && records["records"][0]["principal"] == "ada",
+        record.is_some_and(|record| record["refused"].is_null() && record["principal"] == "ada"),
         "{title}: {records}"
     );
     offer
