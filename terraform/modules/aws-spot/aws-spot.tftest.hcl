@@ -39,8 +39,6 @@ variables {
   instance_type = "p4d.24xlarge"
   subnet_id     = "subnet-1"
   image         = "image"
-  muster_url    = "https://example.com/muster"
-  muster_sha256 = "0000000000000000000000000000000000000000000000000000000000000000"
 }
 
 run "buys_on_demand" {
@@ -202,7 +200,7 @@ run "buys_spot_within_the_cap" {
     error_message = "Machines must not power off by default."
   }
   assert {
-    condition     = length(aws_instance.control.user_data) < 14000
+    condition     = length(aws_instance.control.user_data) < 12000
     error_message = "EC2 takes 16 KB of user data, and the entry of a pool needs room."
   }
 }

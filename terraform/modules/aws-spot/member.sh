@@ -3,6 +3,7 @@
 #
 #   member.sh list      prints every intent of BURST_POOL that has resources, and INTENT MACHINE STATE for each instance
 #   member.sh destroy   removes those of BURST_INTENT
+#   member.sh console   prints the last console lines of the instances of BURST_INTENT
 set -eu
 : "${BURST_HUB:?}" "${BURST_POOL:?}"
 export AWS_REGION="$BURST_REGION" AWS_DEFAULT_OUTPUT=text AWS_PAGER=
@@ -42,8 +43,16 @@ destroy() {
     done
 }
 
+# Only Nitro instances have --latest. Others return what EC2 has buffered.
+console() {
+    found=$(instances "[Tags[?Key=='Name'] | [0].Value, InstanceId]" "Name=tag:muster-intent,Values=${BURST_INTENT:?}")
+    output="aws ec2 get-console-output --query Output --instance-id \$1"
+    echo "$found" | sh "$(dirname "$0")/machines/console.sh" "$output --latest 2>/dev/null || $output"
+}
+
 case "${1:-}" in
 list) list ;;
 destroy) destroy ;;
-*) echo "usage: member.sh list|destroy" >&2 && exit 64 ;;
+console) console ;;
+*) echo "usage: member.sh list|destroy|console" >&2 && exit 64 ;;
 esac

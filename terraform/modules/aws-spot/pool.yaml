@@ -5,8 +5,6 @@ spec:
   module: aws-spot
   variables:
     instance_type: p4d.24xlarge
-    muster_url: https://downloads.example.com/muster
-    muster_sha256: "0000000000000000000000000000000000000000000000000000000000000000"
     hub_url: https://hub.example.com:7451
   location: {provider: aws, region: us-east-1, zone: us-east-1a}
   priceClass: spot

@@ -22,13 +22,11 @@ mock_provider "google" {
 }
 
 variables {
-  location      = { provider = "gcp", region = "us-central1", zone = "us-central1-a" }
-  project       = "p"
-  machine_type  = "a2-highgpu-8g"
-  subnetwork    = "default"
-  image         = "image"
-  muster_url    = "https://example.com/muster"
-  muster_sha256 = "0000000000000000000000000000000000000000000000000000000000000000"
+  location     = { provider = "gcp", region = "us-central1", zone = "us-central1-a" }
+  project      = "p"
+  machine_type = "a2-highgpu-8g"
+  subnetwork   = "default"
+  image        = "image"
 }
 
 run "buys_on_demand" {

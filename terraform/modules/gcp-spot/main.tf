@@ -52,7 +52,6 @@ data "google_compute_subnetwork" "this" {
 }
 
 # Unlike a single subnetwork, a list can be empty without an error of the provider, so the message can name the next step.
-# The provider cannot list a network's routes, so they are not checked.
 data "google_compute_subnetworks" "default" {
   count  = local.uses_default_network && !local.is_removal ? 1 : 0
   filter = "name = \"default\""
@@ -66,6 +65,15 @@ data "google_compute_subnetworks" "default" {
       condition     = try(length(self.subnetworks), 0) > 0
       error_message = "${var.project} has no default subnetwork in ${var.location.region}: set the variable subnetwork, or run `gcloud compute networks create default`."
     }
+  }
+}
+
+# The provider cannot list routes, so gcloud checks them before the first machine is bought.
+resource "terraform_data" "route" {
+  count = local.uses_default_network ? 1 : 0
+
+  provisioner "local-exec" {
+    command = "sh member.sh route ${basename(local.subnetwork.network)}"
   }
 }
 
@@ -140,7 +148,7 @@ resource "google_compute_instance" "control" {
   labels       = local.tags
   tags         = google_compute_firewall.member.target_tags
   metadata     = { startup-script = module.machines.control }
-  depends_on   = [google_compute_firewall.others]
+  depends_on   = [google_compute_firewall.others, terraform_data.route]
 
   boot_disk {
     initialize_params {

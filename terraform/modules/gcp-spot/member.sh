@@ -3,6 +3,8 @@
 #
 #   member.sh list      prints every intent of BURST_POOL that has resources, and INTENT MACHINE STATE for each instance
 #   member.sh destroy   removes those of BURST_INTENT
+#   member.sh console   prints the last console lines of the instances of BURST_INTENT
+#   member.sh route N   fails if the network N has no route to the internet
 set -eu
 : "${BURST_HUB:?}" "${BURST_POOL:?}"
 export CLOUDSDK_CORE_PROJECT="${BURST_VAR_project:?}" CLOUDSDK_CORE_DISABLE_PROMPTS=1
@@ -44,8 +46,28 @@ destroy() {
     [ -z "$rules" ] || gcloud compute firewall-rules delete $rules
 }
 
+console() {
+    found=$(resources)
+    member=$BURST_POOL-$(printf %.8s "${BURST_INTENT:?}")
+    machines=$(echo "$found" | sed -n "s/^$BURST_INTENT instance \([^ ]*-\([^ ]*\)\) .*/$member-\2 \1/p")
+    output="gcloud compute instances get-serial-port-output \$1 --zone $BURST_ZONE"
+    echo "$machines" | sh "$(dirname "$0")/machines/console.sh" "$output"
+}
+
+# Only a certain lack fails. A role may not allow these listings, and a Cloud Router may learn a route that is not listed.
+route() {
+    routes=$(gcloud compute routes list --format 'value[separator=" "](network.basename(),destRange)') || return 0
+    ! echo "$routes" | grep -qxF "$1 0.0.0.0/0" || return 0
+    routers=$(gcloud compute routers list --regions "$BURST_REGION" --format 'value(network.basename())') || return 0
+    ! echo "$routers" | grep -qxF "$1" || return 0
+    echo "The network $1 has no route to the internet: route 0.0.0.0/0 to default-internet-gateway, or set the variable subnetwork." >&2
+    exit 1
+}
+
 case "${1:-}" in
 list) list ;;
 destroy) destroy ;;
-*) echo "usage: member.sh list|destroy" >&2 && exit 64 ;;
+console) console ;;
+route) route "$2" ;;
+*) echo "usage: member.sh list|destroy|console|route NETWORK" >&2 && exit 64 ;;
 esac

@@ -6,8 +6,6 @@ spec:
   variables:
     project: my-project
     machine_type: a2-highgpu-8g
-    muster_url: https://downloads.example.com/muster
-    muster_sha256: "0000000000000000000000000000000000000000000000000000000000000000"
     hub_url: https://hub.example.com:7451
   location: {provider: gcp, region: us-central1, zone: us-central1-a}
   priceClass: spot

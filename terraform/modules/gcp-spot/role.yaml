@@ -14,12 +14,15 @@ includedPermissions:
 - compute.instances.create
 - compute.instances.delete
 - compute.instances.get
+- compute.instances.getSerialPortOutput
 - compute.instances.list
 - compute.instances.setLabels
 - compute.instances.setMetadata
 - compute.instances.setTags
 - compute.machineTypes.list
 - compute.networks.updatePolicy
+- compute.routers.list
+- compute.routes.list
 - compute.subnetworks.get
 - compute.subnetworks.list
 - compute.subnetworks.use

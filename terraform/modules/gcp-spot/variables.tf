@@ -23,13 +23,15 @@ variable "image" {
 }
 
 variable "muster_url" {
-  description = "URL from which the machines download the executable `muster`."
+  description = "URL of an executable `muster` of the hub's version, for machines that cannot run the hub's own."
   type        = string
+  default     = null
 }
 
 variable "muster_sha256" {
-  description = "SHA-256 of that executable."
+  description = "SHA-256 of that executable. Set it together with muster_url."
   type        = string
+  default     = null
 }
 
 variable "hub_url" {

@@ -1,8 +1,8 @@
 #!/bin/bash
 # Sets up one machine of a burst member, on Debian or Ubuntu. GPU machines need NVIDIA's driver and container toolkit.
 #
-#   boot        installs Kubernetes with kubeadm, and starts or joins the cluster
-#   watch       keeps routes to the other machines' pods, and removes the Nodes of interrupted machines
+#   boot        installs muster, the helper image and Kubernetes, and starts or joins the cluster
+#   watch       keeps the helper image and the routes to the other machines' pods, and removes the Nodes of interrupted machines
 #   power-off   powers the machine off after POWER_OFF_AFTER seconds without the hub
 #
 # The agent starts last, when all GPUs are allocatable. So a member that joins is complete, and the hub destroys any other.
@@ -21,17 +21,30 @@ DEAD_AFTER=120
 # The agent rewrites this file whenever the hub answers. The control machine copies it into this annotation of its Node.
 CONTACT_FILE=/run/muster-contact
 CONTACT_KEY=muster.sh/hub-contact
+# The control machine serves its executable at this port, and has its SHA-256 in this annotation of its Node.
+EXECUTABLE_PORT=7461
+EXECUTABLE_KEY=muster.sh/executable
+HELPER_ARCHIVE=/var/lib/muster-helper.tar
 
 export KUBECONFIG=/etc/kubernetes/admin.conf PATH=/usr/local/bin:$PATH
 [ "$ROLE" = control ] || KUBECONFIG=/etc/muster/nodes.conf
 
+# console.sh looks for these prefixes. Not every image copies a boot script's output to the console.
+say() {
+    echo "muster-machine: $*" | tee -a "${CONSOLE:-/dev/null}" >&2 || true
+}
+
 fail() {
-    echo "muster-machine: $*" >&2
+    say "error: $*"
     exit 1
 }
 
 put() {
     install -D -m 600 /dev/stdin "$1"
+}
+
+digest() {
+    sha256sum <"$1" | cut -d' ' -f1
 }
 
 # retry COMMAND...
@@ -40,14 +53,30 @@ retry() {
         "$@" && return
         sleep 10
     done
-    fail "$* failed 30 times"
+    fail "$1 failed 30 times"
+}
+
+# or_say MESSAGE COMMAND...: reports a failure at once, because the hub may read the console before the retries end.
+or_say() {
+    local output
+    output=$("${@:2}" 2>&1) && return
+    say "$1 (${output%%$'\n'*})"
+    return 1
+}
+
+get() {
+    curl -q -fsS --connect-timeout 10 --speed-limit 1000 --speed-time 60 "$@"
+}
+
+# get_public URL FILE. The query of a signed URL is a secret.
+get_public() {
+    or_say "cannot download ${1%%\?*}; check the route to the internet" get -L -o "$2" "$1"
 }
 
 # download URL SHA256 NAME
 download() {
-    curl -fsSL --retry 10 --retry-all-errors -o "/var/tmp/$3" "$1"
-    echo "$2  /var/tmp/$3" | sha256sum -c --quiet || fail "$1 does not have the SHA-256 $2"
-    install "/var/tmp/$3" "/usr/local/bin/$3" && rm "/var/tmp/$3"
+    retry get_public "$1" "$3"
+    [ "$(digest "$3")" = "$2" ] || fail "${1%%\?*} does not have the SHA-256 $2"
 }
 
 # service NAME COMMAND [SETTING...]
@@ -72,9 +101,96 @@ install_programs() {
     ((${#missing[@]} == 0)) || retry install_packages "${missing[@]}"
     for program in kubeadm kubelet kubectl; do
         url=$KUBERNETES_URL/$KUBERNETES/bin/linux/$(dpkg --print-architecture)/$program
-        download "$url" "$(curl -fsSL --retry 10 --retry-all-errors "$url.sha256")" "$program"
+        retry get_public "$url.sha256" sha256
+        download "$url" "$(cat sha256)" "$program"
+        install "$program" /usr/local/bin
     done
-    download "$MUSTER_URL" "$MUSTER_SHA256" muster
+}
+
+# The trusted file is written from the checked bytes, so the answer cannot add a second certificate.
+trust_authority() {
+    sed '/^-----/d' answer | base64 -di >authority.der
+    if [ "sha256:$(digest authority.der)" != "$CA_PIN" ]; then
+        echo "it is another hub, or an older release"
+        return 1
+    fi
+    printf '%s\n' '-----BEGIN CERTIFICATE-----' "$(base64 -w 64 authority.der)" '-----END CERTIFICATE-----' >authority.pem
+}
+
+# Only replicas have server certificates of this authority. All have the name `muster`, but may lack that of the URL.
+# Without --capath, curl would also trust the system's roots. An older release answers with an empty body.
+download_from_replica() {
+    or_say "cannot get the hub's authority from $1; check hub_url and the firewalls" \
+        get --insecure --max-time 20 --max-filesize 65536 -o answer "$1/boot/authority/$CA_PIN" || return
+    or_say "$1 did not send the pinned authority" trust_authority || return
+    or_say "cannot download muster from $1" get --cacert authority.pem --capath /dev/null \
+        --connect-to "::${1#https://}" -o muster "https://muster/boot/muster/$MEMBER" || return
+    [ -s muster ]
+}
+
+# A broken download begins anew, because the next answer may come from another release.
+download_from_hub() {
+    local url urls
+    IFS=', ' read -ra urls <<<"$JOIN_URL"
+    for url in "${urls[@]}"; do
+        rm -f answer muster
+        download_from_replica "${url%/}" && return
+    done
+    return 1
+}
+
+# The helpers must have the agent's version, and the hub may have been upgraded since the control machine's download.
+download_from_control() {
+    timeout 5m cat <"/dev/tcp/$CONTROL/$EXECUTABLE_PORT" >muster || return
+    [ "$(digest muster)" = "$(annotation $EXECUTABLE_KEY)" ]
+}
+
+install_muster() {
+    if [ "$ROLE" != control ]; then
+        retry download_from_control
+    elif [ -n "$MUSTER_URL" ]; then
+        download "$MUSTER_URL" "$MUSTER_SHA256" muster
+    else
+        retry download_from_hub
+    fi
+    install muster /usr/local/bin
+    or_say "muster does not start" /usr/local/bin/muster --version ||
+        fail "muster needs another architecture or a newer glibc: set muster_url to a build for $(uname -m) and $(getconf GNU_LIBC_VERSION)"
+}
+
+share_muster() {
+    service muster-executable "systemd-socket-activate --listen $EXECUTABLE_PORT --accept --inetd cat /usr/local/bin/muster" User=nobody
+    kubectl annotate node "$NODE" "$EXECUTABLE_KEY=$(digest muster)"
+}
+
+# The image has the same content as that of packaging/image.
+make_helper_image() {
+    local file files
+    mapfile -t files < <(ldd /usr/local/bin/muster | grep -o '/[^ ]*')
+    for file in /usr/local/bin/muster "${files[@]}" /etc/ssl/certs/ca-certificates.crt; do
+        install -D "$file" "root$file"
+    done
+    mkdir -m 1777 root/tmp
+    install -m 644 /dev/stdin root/etc/passwd <<<'nonroot:x:65532:65532::/tmp:/sbin/nologin'
+    tar -cf layer.tar -C root .
+    cat >config.json <<END
+{"os": "linux", "architecture": "$(dpkg --print-architecture)", "rootfs": {"type": "layers", "diff_ids": ["sha256:$(digest layer.tar)"]},
+ "config": {"User": "65532", "Env": ["PATH=/usr/local/bin"], "Entrypoint": ["muster"]}}
+END
+    printf '[{"Config": "config.json", "RepoTags": ["%s"], "Layers": ["layer.tar"]}]' "$HELPER_IMAGE" >manifest.json
+    tar -cf $HELPER_ARCHIVE manifest.json config.json layer.tar
+}
+
+# The label keeps the kubelet from collecting the image. Debian 12's containerd ignores it, so `watch` repeats this step.
+keep_helper_image() {
+    local pin=io.cri-containerd.pinned
+    [ -z "$(ctr -n k8s.io images list -q "name==$HELPER_IMAGE,labels.\"$pin\"==pinned")" ] || return 0
+    ctr -n k8s.io images import $HELPER_ARCHIVE || return
+    ctr -n k8s.io images label "$HELPER_IMAGE" $pin=pinned
+}
+
+find_driver() {
+    or_say "NVIDIA's driver does not work; set the variable image to one with a driver for this GPU" nvidia-smi -L
 }
 
 # CUDA images set NVIDIA_VISIBLE_DEVICES=all. The runtime must ignore it, and take the device plugin's mounts instead.
@@ -197,7 +313,6 @@ END
     kubeadm join --config /etc/muster/kubeadm.yaml
     use_token "$NODE_TOKEN"
     retry use_node_account
-    watch_notices
 }
 
 watch_notices() {
@@ -229,19 +344,35 @@ nodes() {
     kubectl get nodes --request-timeout=20s -o jsonpath="{range .items[*]}$1{'\n'}{end}"
 }
 
+annotation() {
+    nodes "{.metadata.annotations.${1//./\\.}}" | tr -d '\n'
+}
+
 start_agent() {
     local contact=
     ((POWER_OFF_AFTER == 0)) || contact="--contact-file $CONTACT_FILE"
+    say "waiting for $WORKERS machines with $GPUS allocatable GPUs each"
     until [ "$(nodes '{.status.allocatable.nvidia\.com/gpu}' | grep -cx "$GPUS")" -ge "$WORKERS" ]; do
         sleep 5
     done
     # A Node has GPUs only after its pod network is up, so every machine has fetched the account's token.
     kubectl -n kube-system delete secret "bootstrap-token-${NODE_TOKEN%.*}" --ignore-not-found
-    put /etc/muster/entry.json <<<"$ENTRY"
     put /etc/muster/agent.env <<<"MUSTER_JOIN_TOKEN=$JOIN_TOKEN"
     service muster-agent "/usr/local/bin/muster agent --name $MEMBER --join $JOIN_URL --ca-pin $CA_PIN --join-patience 5m \
         --members-entry /etc/muster/entry.json --kubeconfig $KUBECONFIG --state /var/lib/muster-agent $contact" \
         EnvironmentFile=/etc/muster/agent.env
+}
+
+write_entry() {
+    local address
+    address=$(kubectl get node "$NODE" -o jsonpath='{.status.addresses[?(@.type=="InternalIP")].address}')
+    put /etc/muster/entry.json <<<"${ENTRY/CONTROL_ADDRESS/${address%% *}}"
+}
+
+has_joined() {
+    [ ! -e /var/lib/muster-agent/identity.json ] || return 0
+    say "the agent has not joined: $(journalctl -q -o cat -n 2 _SYSTEMD_UNIT=muster-agent.service | tr '\n' ' ')"
+    return 1
 }
 
 # rule TABLE CHAIN RULE...: puts the rule first unless it exists.
@@ -299,7 +430,7 @@ hub_contact() {
     if [ "$ROLE" = control ]; then
         cat "$CONTACT_FILE"
     else
-        nodes "{.metadata.annotations.${CONTACT_KEY//./\\.}}"
+        annotation $CONTACT_KEY
     fi
 }
 
@@ -317,19 +448,37 @@ power_off_without_hub() {
             [ "$ROLE" != control ] || kubectl annotate node "$NODE" --overwrite --request-timeout=20s "$CONTACT_KEY=$contact" >/dev/null || true
         fi
     done
-    echo "muster-machine: no contact with the hub for $POWER_OFF_AFTER s; powering off" >&2
+    say "no contact with the hub for $POWER_OFF_AFTER s; powering off"
     retry systemctl poweroff --ignore-inhibitors
+}
+
+start_watch() {
+    make_helper_image
+    retry keep_helper_image
+    service muster-machine "$0 watch"
+}
+
+# GPUs become allocatable only after start_watch, so no job finds a Node without the helper image.
+boot() {
+    local steps=(install_programs start_runtime join_cluster install_muster watch_notices start_watch)
+    [ "$ROLE" != control ] || steps=(install_muster install_programs start_runtime start_cluster share_muster write_entry start_watch start_agent)
+    [ "$ROLE" = control ] || retry find_driver
+    mkdir -m 700 /var/lib/muster-boot
+    cd /var/lib/muster-boot
+    trap '(($? == 0)) || say "error: the step $step failed"; rm -r /var/lib/muster-boot' EXIT
+    for step in "${steps[@]}"; do
+        say "step $step"
+        "$step"
+    done
+    [ "$ROLE" != control ] || retry has_joined
+    say "ready"
 }
 
 case ${1:-} in
 boot)
     # This comes first, so that a machine whose boot fails also powers off.
     ((POWER_OFF_AFTER == 0)) || service muster-power-off "$0 power-off"
-    install_programs
-    start_runtime
-    if [ "$ROLE" = control ]; then start_cluster; else join_cluster; fi
-    service muster-machine "$0 watch"
-    [ "$ROLE" != control ] || start_agent
+    boot
     ;;
 watch)
     start_overlay
@@ -339,6 +488,7 @@ watch)
                 [ -z "$range" ] || route "$name" "$address" "$range"
             done
         [ "$ROLE" != control ] || remove_interrupted
+        keep_helper_image || true
         sleep 10
     done
     ;;

@@ -4,8 +4,6 @@ variable "member" { type = string }
 variable "members_entry" { type = string }
 variable "join_url" { type = string }
 variable "ca_pin" { type = string }
-variable "muster_url" { type = string }
-variable "muster_sha256" { type = string }
 variable "kubernetes_url" { type = string }
 variable "location" { type = object({ provider = string, region = string, zone = string }) }
 variable "shape" { type = object({ count = number, gpu = object({ model = string, count = number }) }) }
@@ -13,6 +11,18 @@ variable "shape" { type = object({ count = number, gpu = object({ model = string
 variable "join_token" {
   type      = string
   sensitive = true
+}
+
+variable "muster_url" {
+  description = "URL of the executable `muster`. The hub serves its own if this is not set."
+  type        = string
+  default     = null
+}
+
+variable "muster_sha256" {
+  description = "SHA-256 of the file at muster_url."
+  type        = string
+  default     = null
 }
 
 variable "control_address" {
@@ -50,7 +60,11 @@ resource "terraform_data" "secret" {
       error_message = "No machine reaches the hub at ${var.join_url}: set the variable hub_url."
     }
     precondition {
-      condition     = can(regex("^[0-9a-f]{64}$", var.muster_sha256))
+      condition     = (var.muster_url == null) == (var.muster_sha256 == null)
+      error_message = "Set both muster_url and muster_sha256, or neither: the machines then get the executable from the hub."
+    }
+    precondition {
+      condition     = var.muster_sha256 == null || can(regex("^[0-9a-f]{64}$", var.muster_sha256))
       error_message = "The variable muster_sha256 must be 64 hexadecimal digits, as sha256sum prints them."
     }
     precondition {
@@ -63,10 +77,13 @@ resource "terraform_data" "secret" {
 locals {
   secret = sensitive(terraform_data.secret.output)
 
+  # The control machine fills in its address. No registry can have this image's name, so nobody else can supply it.
+  fence = { address = "CONTROL_ADDRESS:7460", image = "muster.invalid/helper:agent" }
+
   common = {
     NODE_TOKEN      = "${substr(local.secret, 0, 6)}.${substr(local.secret, 6, 16)}"
-    MUSTER_URL      = var.muster_url
-    MUSTER_SHA256   = var.muster_sha256
+    CONSOLE         = "/dev/console"
+    HELPER_IMAGE    = local.fence.image
     KUBERNETES_URL  = var.kubernetes_url
     POWER_OFF_AFTER = var.power_off_after_seconds
   }
@@ -80,10 +97,13 @@ locals {
     WORKERS    = var.shape.count
     GPUS       = var.shape.gpu.count
     MEMBER     = var.member
-    ENTRY      = jsonencode(merge(jsondecode(var.members_entry), { nodes = [] }))
+    ENTRY      = jsonencode(merge(jsondecode(var.members_entry), { nodes = [], fence = local.fence }))
     JOIN_URL   = var.join_url
     JOIN_TOKEN = var.join_token
     CA_PIN     = var.ca_pin
+
+    MUSTER_URL    = var.muster_url == null ? "" : var.muster_url
+    MUSTER_SHA256 = var.muster_sha256 == null ? "" : var.muster_sha256
   })
 
   workers = [for index in range(var.shape.count) : merge(local.common, {
@@ -104,14 +124,14 @@ locals {
     install -D -m 600 /dev/stdin /etc/muster/machine.env <<'END_OF_SETTINGS'
     %s
     END_OF_SETTINGS
-    install -D -m 700 /dev/stdin /usr/local/sbin/muster-machine <<'END_OF_SCRIPT'
+    base64 -d <<'END_OF_SCRIPT' | gunzip | install -D -m 700 /dev/stdin /usr/local/sbin/muster-machine
     %s
     END_OF_SCRIPT
     exec /usr/local/sbin/muster-machine boot
   EOT
 
-  # EC2 takes only 16 KB of user data, so comments are left out.
-  script = replace(file("${path.module}/boot.sh"), "/(?m)^ *#( .*)?\n/", "")
+  # EC2 takes only 16 KB of user data, so the script is compressed and has no comments.
+  script = base64gzip(replace(file("${path.module}/boot.sh"), "/(?m)^ *#( .*)?\n/", ""))
 }
 
 output "control" {
