@@ -1,7 +1,7 @@
 //! The stages of `cargo xtask test`. A new stage is one line.
 //!
 //! ```text
-//!  build --+-- unit --- e2e --+-- cluster --- kube-1* --- bench --- workbench*    tests with deadlines
+//!  build --+-- unit --- e2e --+-- cluster --- kube-1* --- bench --- workbench* ... boot*    tests with deadlines
 //!  tools --+-- kubernetes ----+-- kube-2* --- manual* --- training* --- models* --- slurm*
 //!          +-- add-ons* ------+
 //!          +-- check, mutants*, sim, ...                           use the time that these leave
@@ -34,7 +34,7 @@ pub const BUILD: &str = "build";
 /// The stages of `--quick`.
 pub const QUICK: [&str; 3] = ["tidy", BUILD, "unit"];
 /// The stages that only `--full` runs. Suites with large outside programs belong here.
-pub const FULL_ONLY: [&str; 10] = [
+pub const FULL_ONLY: [&str; 12] = [
     "add-ons",
     "kube-1",
     "kube-2",
@@ -44,12 +44,14 @@ pub const FULL_ONLY: [&str; 10] = [
     "slurm",
     "workbench",
     "production",
+    "features",
+    "boot",
     "mutants",
 ];
 
 /// Each stage with those that it follows, its niceness, its budget and its command.
 #[rustfmt::skip]
-pub static STAGES: [Stage; 27] = [
+pub static STAGES: [Stage; 29] = [
     stage("tidy",       &[],                      0,  2, "xtask tidy"),
     stage(BUILD,        &[],                      0, 18, "xtask build"),
     stage("tools",      &[],                      5, 20, TOOLS),
@@ -66,6 +68,8 @@ pub static STAGES: [Stage; 27] = [
     stage("slurm",      &["models"],              0, 15, "nextest --profile slurm"),
     stage("workbench",  &["bench", "add-ons"],    0, 25, "kube --no-add-ons --clusters 1 -- nextest --profile workbench"),
     stage("production", &["workbench"],           0, 15, "kube --no-add-ons -- nextest --profile production"),
+    stage("features",   &["production"],          0, 10, "kube --no-add-ons --clusters 1 -- nextest --profile features"),
+    stage("boot",       &["features"],            0, 25, "terraform/test/run boot"),
     stage("bench",       &["e2e", "kube-1"],       0,  2, "bench all --smoke"),
     stage("scripts",    &[BUILD],                15,  5, "xtask scripts"),
     stage("console",    &[],                      5,  5, "federation/console/run check"),

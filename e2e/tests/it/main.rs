@@ -20,6 +20,7 @@ mod daily;
 mod disk;
 mod exec;
 mod faults;
+mod features;
 mod fencing;
 mod forecasts;
 mod game_days;

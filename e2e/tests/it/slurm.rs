@@ -9,7 +9,7 @@ use muster_e2e::tools::{Tool, or_skip};
 use crate::sandbox;
 
 /// `release` names a Debian release; the empty name stands for the Slurm of this machine.
-fn passes(release: &str, session: &[&str]) {
+pub fn passes(release: &str, session: &[&str]) {
     let Some([kubectl]) = or_skip([Tool::Kubectl134]) else { return };
     if !sandbox::is_available() {
         return;
