@@ -35,7 +35,7 @@ start() {
 # succeeds JOB: it completes, and all its pods ran on the member.
 succeeds() {
     muster wait "job/$1" --timeout "${PATIENCE}s"
-    prints "^($MEMBER ?)+$" kubectl get pods --selector "job-name=$1" -o 'jsonpath={..labels.muster\.sh/cluster}'
+    eventually prints "^($MEMBER ?)+$" kubectl get pods --selector "job-name=$1" -o 'jsonpath={..labels.muster\.sh/cluster}'
 }
 
 # run JOB SCRIPT [FLAG]...

@@ -23,10 +23,9 @@ row_outputs() {
 row_checkpoint() {
     mkdir project
     cat >project/train <<END
-if test -e out/1/done; then exec busybox sed 's/^/resumed /' out/1/state; fi
+if test -e out/1/done; then exec busybox sed 's/^/resumed /' out/1/done; fi
 busybox mkdir -p out/1
-echo $WORD >out/1/state
-echo >out/1/done
+echo $WORD >out/1/done
 $FOREVER
 END
     start checkpoint '. ./train' --workdir project --checkpoint-dir out --checkpoint-marker 'done' \
