@@ -348,8 +348,9 @@ annotation() {
     nodes "{.metadata.annotations.${1//./\\.}}" | tr -d '\n'
 }
 
+# Without --hub, the agent would dial only the replicas' own addresses after its join, and never hub_url.
 start_agent() {
-    local contact=
+    local contact='' addresses=${JOIN_URL//https:/}
     ((POWER_OFF_AFTER == 0)) || contact="--contact-file $CONTACT_FILE"
     say "waiting for $WORKERS machines with $GPUS allocatable GPUs each"
     until [ "$(nodes '{.status.allocatable.nvidia\.com/gpu}' | grep -cx "$GPUS")" -ge "$WORKERS" ]; do
@@ -359,7 +360,7 @@ start_agent() {
     kubectl -n kube-system delete secret "bootstrap-token-${NODE_TOKEN%.*}" --ignore-not-found
     put /etc/muster/agent.env <<<"MUSTER_JOIN_TOKEN=$JOIN_TOKEN"
     service muster-agent "/usr/local/bin/muster agent --name $MEMBER --join $JOIN_URL --ca-pin $CA_PIN --join-patience 5m \
-        --members-entry /etc/muster/entry.json --kubeconfig $KUBECONFIG --state /var/lib/muster-agent $contact" \
+        --hub ${addresses//\//} --members-entry /etc/muster/entry.json --kubeconfig $KUBECONFIG --state /var/lib/muster-agent $contact" \
         EnvironmentFile=/etc/muster/agent.env
 }
 
