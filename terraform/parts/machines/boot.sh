@@ -6,6 +6,7 @@
 #   power-off   powers the machine off after POWER_OFF_AFTER seconds without the hub
 #
 # The agent starts last, when all GPUs are allocatable. So a member that joins is complete, and the hub destroys any other.
+# executable.sh has further steps.
 set -euo pipefail
 # shellcheck source=/dev/null
 . "${MUSTER_MACHINE_ENV:-/etc/muster/machine.env}"
@@ -21,10 +22,8 @@ DEAD_AFTER=120
 # The agent rewrites this file whenever the hub answers. The control machine copies it into this annotation of its Node.
 CONTACT_FILE=/run/muster-contact
 CONTACT_KEY=muster.sh/hub-contact
-# The control machine serves its executable at this port, and has its SHA-256 in this annotation of its Node.
-EXECUTABLE_PORT=7461
-EXECUTABLE_KEY=muster.sh/executable
-HELPER_ARCHIVE=/var/lib/muster-helper.tar
+# Each namespace that runs jobs here takes one of these folders as its cache.
+CACHES=(/var/lib/muster-caches/cache-{1..128})
 
 export KUBECONFIG=/etc/kubernetes/admin.conf PATH=/usr/local/bin:$PATH
 [ "$ROLE" = control ] || KUBECONFIG=/etc/muster/nodes.conf
@@ -107,89 +106,11 @@ install_programs() {
     done
 }
 
-# The trusted file is written from the checked bytes, so the answer cannot add a second certificate.
-trust_authority() {
-    sed '/^-----/d' answer | base64 -di >authority.der
-    if [ "sha256:$(digest authority.der)" != "$CA_PIN" ]; then
-        echo "it is another hub, or an older release"
-        return 1
-    fi
-    printf '%s\n' '-----BEGIN CERTIFICATE-----' "$(base64 -w 64 authority.der)" '-----END CERTIFICATE-----' >authority.pem
-}
-
-# Only replicas have server certificates of this authority. All have the name `muster`, but may lack that of the URL.
-# Without --capath, curl would also trust the system's roots. An older release answers with an empty body.
-download_from_replica() {
-    or_say "cannot get the hub's authority from $1; check hub_url and the firewalls" \
-        get --insecure --max-time 20 --max-filesize 65536 -o answer "$1/boot/authority/$CA_PIN" || return
-    or_say "$1 did not send the pinned authority" trust_authority || return
-    or_say "cannot download muster from $1" get --cacert authority.pem --capath /dev/null \
-        --connect-to "::${1#https://}" -o muster "https://muster/boot/muster/$MEMBER" || return
-    [ -s muster ]
-}
-
-# A broken download begins anew, because the next answer may come from another release.
-download_from_hub() {
-    local url urls
-    IFS=', ' read -ra urls <<<"$JOIN_URL"
-    for url in "${urls[@]}"; do
-        rm -f answer muster
-        download_from_replica "${url%/}" && return
-    done
-    return 1
-}
-
-# The helpers must have the agent's version, and the hub may have been upgraded since the control machine's download.
-download_from_control() {
-    timeout 5m cat <"/dev/tcp/$CONTROL/$EXECUTABLE_PORT" >muster || return
-    [ "$(digest muster)" = "$(annotation $EXECUTABLE_KEY)" ]
-}
-
-install_muster() {
-    if [ "$ROLE" != control ]; then
-        retry download_from_control
-    elif [ -n "$MUSTER_URL" ]; then
-        download "$MUSTER_URL" "$MUSTER_SHA256" muster
-    else
-        retry download_from_hub
-    fi
-    install muster /usr/local/bin
-    or_say "muster does not start" /usr/local/bin/muster --version ||
-        fail "muster needs another architecture or a newer glibc: set muster_url to a build for $(uname -m) and $(getconf GNU_LIBC_VERSION)"
-}
-
-share_muster() {
-    service muster-executable "systemd-socket-activate --listen $EXECUTABLE_PORT --accept --inetd cat /usr/local/bin/muster" User=nobody
-    kubectl annotate node "$NODE" "$EXECUTABLE_KEY=$(digest muster)"
-}
-
-# The image has the same content as that of packaging/image.
-make_helper_image() {
-    local file files
-    mapfile -t files < <(ldd /usr/local/bin/muster | grep -o '/[^ ]*')
-    for file in /usr/local/bin/muster "${files[@]}" /etc/ssl/certs/ca-certificates.crt; do
-        install -D "$file" "root$file"
-    done
-    mkdir -m 1777 root/tmp
-    install -m 644 /dev/stdin root/etc/passwd <<<'nonroot:x:65532:65532::/tmp:/sbin/nologin'
-    tar -cf layer.tar -C root .
-    cat >config.json <<END
-{"os": "linux", "architecture": "$(dpkg --print-architecture)", "rootfs": {"type": "layers", "diff_ids": ["sha256:$(digest layer.tar)"]},
- "config": {"User": "65532", "Env": ["PATH=/usr/local/bin"], "Entrypoint": ["muster"]}}
-END
-    printf '[{"Config": "config.json", "RepoTags": ["%s"], "Layers": ["layer.tar"]}]' "$HELPER_IMAGE" >manifest.json
-    tar -cf $HELPER_ARCHIVE manifest.json config.json layer.tar
-}
-
-# The label keeps the kubelet from collecting the image. Debian 12's containerd ignores it, so `watch` repeats this step.
-keep_helper_image() {
-    local pin=io.cri-containerd.pinned
-    [ -z "$(ctr -n k8s.io images list -q "name==$HELPER_IMAGE,labels.\"$pin\"==pinned")" ] || return 0
-    ctr -n k8s.io images import $HELPER_ARCHIVE || return
-    ctr -n k8s.io images label "$HELPER_IMAGE" $pin=pinned
-}
-
 find_driver() {
+    retry list_gpus
+}
+
+list_gpus() {
     or_say "NVIDIA's driver does not work; set the variable image to one with a driver for this GPU" nvidia-smi -L
 }
 
@@ -219,6 +140,8 @@ SystemdCgroup = true
 END
     systemctl restart containerd
     allow_forwarding
+    # Without this folder, the kubelet logs an error every second.
+    mkdir -p /etc/kubernetes/manifests
     # shellcheck disable=SC2016
     service kubelet '/usr/local/bin/kubelet --config=/var/lib/kubelet/config.yaml $KUBELET_KUBEADM_ARGS \
         --bootstrap-kubeconfig=/etc/kubernetes/bootstrap-kubelet.conf --kubeconfig=/etc/kubernetes/kubelet.conf' \
@@ -260,6 +183,7 @@ shutdownGracePeriodCriticalPods: 3s
 END
     kubeadm init --config /etc/muster/kubeadm.yaml --skip-token-print
     create_node_account
+    create_cache_volumes
     start_device_plugin
 }
 
@@ -277,6 +201,25 @@ kind: Secret
 metadata: {name: muster-nodes, namespace: kube-system, annotations: {kubernetes.io/service-account.name: muster-nodes}}
 type: kubernetes.io/service-account-token
 END
+}
+
+# A volume names the same folder on every machine, so each machine fills its own copy of a cache.
+create_cache_volumes() {
+    local folder
+    for folder in "${CACHES[@]}"; do
+        cat <<END
+---
+apiVersion: v1
+kind: PersistentVolume
+metadata: {name: ${folder##*/}}
+spec: {storageClassName: $CACHE_CLASS, accessModes: [ReadWriteMany], capacity: {storage: 1Ti}, hostPath: {path: $folder}}
+END
+    done | kubectl create -f - >/dev/null
+}
+
+# The kubelet applies no fsGroup to a hostPath, and jobs run as any user.
+create_cache_folders() {
+    install -d -m 777 "${CACHES[@]}"
 }
 
 # Only containers with SYS_ADMIN still get GPUs by NVIDIA_VISIBLE_DEVICES, and the plugin needs them all.
@@ -370,9 +313,14 @@ write_entry() {
     put /etc/muster/entry.json <<<"${ENTRY/CONTROL_ADDRESS/${address%% *}}"
 }
 
+wait_for_join() {
+    sleep 5
+    retry has_joined
+}
+
 has_joined() {
     [ ! -e /var/lib/muster-agent/identity.json ] || return 0
-    say "the agent has not joined: $(journalctl -q -o cat -n 2 _SYSTEMD_UNIT=muster-agent.service | tr '\n' ' ')"
+    say "the agent has not joined: $(journalctl -q -o cat -n 2 _SYSTEMD_UNIT=muster-agent.service | uniq | tr '\n' ' ')"
     return 1
 }
 
@@ -453,26 +401,49 @@ power_off_without_hub() {
     retry systemctl poweroff --ignore-inhibitors
 }
 
+step() {
+    STEP=$1
+    say "step $*"
+    "$@"
+}
+
+boot_control() {
+    step install_muster
+    step install_programs
+    step start_runtime
+    step start_cluster
+    step share_muster
+    step start_watch
+    step write_entry
+    step start_agent
+    step wait_for_join
+}
+
+boot_worker() {
+    step find_driver
+    step install_programs
+    step start_runtime
+    step join_cluster
+    step install_muster
+    step watch_notices
+    step start_watch
+}
+
+# GPUs become allocatable only when `watch` runs, so no job finds a Node without the helper image.
 start_watch() {
+    create_cache_folders
     make_helper_image
     retry keep_helper_image
     service muster-machine "$0 watch"
 }
 
-# GPUs become allocatable only after start_watch, so no job finds a Node without the helper image.
+# The steps keep their temporary files in the current folder.
 boot() {
-    local steps=(install_programs start_runtime join_cluster install_muster watch_notices start_watch)
-    [ "$ROLE" != control ] || steps=(install_muster install_programs start_runtime start_cluster share_muster write_entry start_watch start_agent)
-    [ "$ROLE" = control ] || retry find_driver
     mkdir -m 700 /var/lib/muster-boot
     cd /var/lib/muster-boot
-    trap '(($? == 0)) || say "error: the step $step failed"; rm -r /var/lib/muster-boot' EXIT
-    for step in "${steps[@]}"; do
-        say "step $step"
-        "$step"
-    done
-    [ "$ROLE" != control ] || retry has_joined
-    say "ready"
+    trap '(($? == 0)) || say "error: the step $STEP failed"; rm -r /var/lib/muster-boot' EXIT
+    "boot_$ROLE"
+    say ready
 }
 
 case ${1:-} in

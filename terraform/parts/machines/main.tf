@@ -80,6 +80,8 @@ locals {
   # The control machine fills in its address. No registry can have this image's name, so nobody else can supply it.
   fence = { address = "CONTROL_ADDRESS:7460", image = "muster.invalid/helper:agent" }
 
+  team_cache = { storageClass = "muster-cache" }
+
   common = {
     NODE_TOKEN      = "${substr(local.secret, 0, 6)}.${substr(local.secret, 6, 16)}"
     CONSOLE         = "/dev/console"
@@ -97,11 +99,12 @@ locals {
     WORKERS    = var.shape.count
     GPUS       = var.shape.gpu.count
     MEMBER     = var.member
-    ENTRY      = jsonencode(merge(jsondecode(var.members_entry), { nodes = [], fence = local.fence }))
+    ENTRY      = jsonencode(merge(jsondecode(var.members_entry), { nodes = [], fence = local.fence, teamCache = local.team_cache }))
     JOIN_URL   = var.join_url
     JOIN_TOKEN = var.join_token
     CA_PIN     = var.ca_pin
 
+    CACHE_CLASS   = local.team_cache.storageClass
     MUSTER_URL    = var.muster_url == null ? "" : var.muster_url
     MUSTER_SHA256 = var.muster_sha256 == null ? "" : var.muster_sha256
   })
@@ -130,8 +133,10 @@ locals {
     exec /usr/local/sbin/muster-machine boot
   EOT
 
+  source = join("", [for name in ["executable.sh", "boot.sh"] : file("${path.module}/${name}")])
+
   # EC2 takes only 16 KB of user data, so the script is compressed and has no comments.
-  script = base64gzip(replace(file("${path.module}/boot.sh"), "/(?m)^ *#( .*)?\n/", ""))
+  script = base64gzip(replace(local.source, "/(?m)^ *#( .*)?\n/", ""))
 }
 
 output "control" {
