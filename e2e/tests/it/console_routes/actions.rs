@@ -25,7 +25,7 @@ async fn take(site: &Site, ada: &User, object: &str, title: &str) -> Value {
     // The hub repeats a patch that loses against a status update, and the log records each try.
     let is_conflict =
         |record: &&Value| record["refused"].as_str().is_some_and(|why| why.contains("is at revision"));
-    let record = array(&records["records"]).iter().find(|record| !is_conflict(record));
+    let record = records["records"].as_array().unwrap().iter().find(|record| !is_conflict(record));
     assert!(
         record.is_some_and(|record| record["refused"].is_null() && record["principal"] == "ada"),
         "{title}: {records}"
