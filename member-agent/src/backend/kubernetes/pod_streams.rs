@@ -70,7 +70,8 @@ impl Inner {
             }
         }
         let container = exec::container(&id, &seen, options.container.as_deref())?;
-        if seen.helpers.wrapped.as_deref() == Some(container) {
+        // An empty command attaches to the program.
+        if seen.helpers.wrapped.as_deref() == Some(container) && !options.command.is_empty() {
             options.command.splice(..0, wrapper::enter_prefix());
         }
         exec::open(&self.calls, (&id, target(&seen)), container, &options).await
