@@ -11,7 +11,8 @@ use anyhow::{Context, ensure};
 use crate::workspace::Workspace;
 
 /// Files of the checkout, and their places below the installation prefix.
-const FILES: [(&str, &str); 5] = [
+const FILES: [(&str, &str); 6] = [
+    ("packaging/apparmor/muster", "share/muster/apparmor/muster"),
     ("packaging/systemd/muster-agent.service", "lib/systemd/system/muster-agent.service"),
     ("packaging/systemd/muster-controller.service", "lib/systemd/system/muster-controller.service"),
     ("packaging/systemd/muster.conf", "lib/sysusers.d/muster.conf"),
@@ -54,9 +55,10 @@ pub fn run(workspace: &Workspace, options: Options) -> anyhow::Result<ExitCode> 
     Ok(ExitCode::SUCCESS)
 }
 
-/// Builds the executable that is shipped.
+/// Builds the executable that is shipped. It needs only glibc 2.28.
 pub fn build(workspace: &Workspace) -> anyhow::Result<PathBuf> {
-    output(&mut workspace.cargo(["build", "--profile", "dist", "--locked", "-p", "muster"]))?;
+    let mut build = Command::new(workspace.root().join("packaging/portable-build"));
+    output(build.arg("dist").arg(workspace.target()?).current_dir(workspace.root()))?;
     Ok(workspace.target()?.join("dist/muster"))
 }
 

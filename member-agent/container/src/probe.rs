@@ -24,11 +24,8 @@ const NO_NAMESPACE: i32 = 1_003;
 const NO_OVERLAY: i32 = 1_004;
 
 /// Settings that forbid user namespaces, each with its forbidding value and a better one.
-const SETTINGS: [(&str, &str, &str); 3] = [
-    ("user.max_user_namespaces", "0", "15000"),
-    ("kernel.unprivileged_userns_clone", "0", "1"),
-    ("kernel.apparmor_restrict_unprivileged_userns", "1", "0"),
-];
+const SETTINGS: [(&str, &str, &str); 2] =
+    [("user.max_user_namespaces", "0", "15000"), ("kernel.unprivileged_userns_clone", "0", "1")];
 
 /// Mounts an overlay below `folder` in a child process. Returns the user ids that containers get there.
 pub fn probe(folder: &Path) -> Result<UserIds> {
@@ -40,7 +37,9 @@ pub fn probe(folder: &Path) -> Result<UserIds> {
     match result? {
         WORKS_AS_ROOT => Ok(UserIds::All),
         WORKS_AS_USER => Ok(UserIds::One),
-        NO_NAMESPACE => bail!("this machine forbids user namespaces; {}, or run the agent as root", remedy()),
+        NO_NAMESPACE => {
+            bail!("this machine forbids user namespaces; {}, or run the agent as root", remedy(setting))
+        }
         _ => bail!(
             "no overlay can be mounted in {}; it needs Linux 5.12 or newer, and a state folder on a local disk such as \
              ext4 or XFS",
@@ -102,11 +101,31 @@ fn has_attributes(folder: &Path) -> bool {
     Errno::result(answer).is_ok()
 }
 
-fn remedy() -> String {
-    let value =
-        |name: &str| fs::read_to_string(format!("/proc/sys/{}", name.replace('.', "/"))).unwrap_or_default();
-    match SETTINGS.iter().find(|(name, forbidding, _)| value(name).trim() == *forbidding) {
-        Some((name, _, better)) => format!("allow them with `sysctl -w {name}={better}`"),
-        None => "allow them in the seccomp or AppArmor profile that confines the agent".to_owned(),
+fn setting(name: &str) -> String {
+    let path = format!("/proc/sys/{}", name.replace('.', "/"));
+    fs::read_to_string(path).unwrap_or_default().trim().to_owned()
+}
+
+fn remedy(setting: impl Fn(&str) -> String) -> String {
+    if let Some((name, _, better)) =
+        SETTINGS.iter().find(|(name, forbidding, _)| setting(name) == *forbidding)
+    {
+        return format!("allow them with `sysctl -w {name}={better}`");
+    }
+    // Changing this setting would lift the protection for all programs, and only until the next boot.
+    if setting("kernel.apparmor_restrict_unprivileged_userns") == "1" {
+        return "load Muster's AppArmor profile, as docs/operate/machines.md shows".to_owned();
+    }
+    "allow them in the seccomp or AppArmor profile that confines the agent".to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ubuntu_is_advised_the_profile_and_keeps_its_setting() {
+        assert!(remedy(|_| "1".to_owned()).starts_with("load Muster's AppArmor profile"));
+        assert!(remedy(|_| "0".to_owned()).contains("user.max_user_namespaces=15000"));
     }
 }
