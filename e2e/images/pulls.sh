@@ -26,6 +26,12 @@ private base:1 --region two -- test ! -e "$CHECKOUT"
 eventually prints 'now, on two.*is cached on two; it runs on one' private base:1 --plan -- true
 run --region one -- test -e "$CHECKOUT"
 
+# A ServiceAccount supplies the login of pods that name none.
+kubectl create namespace account
+kubectl get secret login -o json | jq '.metadata = {name: "login"}' | kubectl -n account create -f -
+kubectl -n account apply -f - <<<'{"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default"}, "imagePullSecrets": [{"name": "login"}]}'
+run -n account --region two --image "$REGISTRY/base:1" -- true
+
 # Another team gets no private image from the cache.
 kubectl create namespace other
 run -n other --name thief --region two --image "$REGISTRY/base:1" --detach -- true

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use muster_model::{CapacityChange, GPU_RESOURCES, GpuModel, GpuSource, Resources};
+use muster_model::{CapacityChange, GPU_RESOURCES, GpuModel, GpuSource, Resources, node_keys};
 use muster_proto::federation::{NodesRequest, StreamError, StreamErrorCode};
 use serde_json::{Map, Value, json};
 
@@ -64,12 +64,14 @@ pub(crate) fn own_nodes(capacity: &CapacityChange, gpu_faults: &[String]) -> Vec
             "type": "GPUProblem", "status": "True", "reason": "GPUsNotOffered", "message": message,
         }));
     }
+    let architecture = capacity.capabilities.architecture().unwrap_or(std::env::consts::ARCH);
     let shapes = capacity.shapes.iter();
     let each = shapes.flat_map(|shape| std::iter::repeat_n(shape, shape.nodes as usize));
     each.enumerate()
         .map(|(position, shape)| {
             let name = node_name(&capacity.member, u32::try_from(position).unwrap_or(u32::MAX));
             let mut labels = Map::from_iter([("kubernetes.io/hostname".to_owned(), json!(name))]);
+            labels.insert(node_keys::ARCH.to_owned(), json!(architecture));
             let model = shape.gpu_model.as_ref().filter(|model| !is_resource(model));
             labels.extend(model.map(|model| ("nvidia.com/gpu.product".to_owned(), json!(model.as_str()))));
             if capacity.gpu_source == GpuSource::Simulated {
@@ -87,7 +89,7 @@ pub(crate) fn own_nodes(capacity: &CapacityChange, gpu_faults: &[String]) -> Vec
                     "allocatable": has,
                     "conditions": conditions,
                     "nodeInfo": {
-                        "architecture": std::env::consts::ARCH,
+                        "architecture": architecture,
                         "operatingSystem": std::env::consts::OS,
                         "kubeletVersion": version,
                     },
@@ -157,6 +159,7 @@ mod tests {
         let names: Vec<&str> = nodes.iter().filter_map(|node| node["metadata"]["name"].as_str()).collect();
         assert_eq!(names, ["berlin-0", "berlin-1", "berlin-2"]);
         assert_eq!(nodes[0]["metadata"]["labels"]["muster.sh/gpus"], "simulated");
+        assert_eq!(nodes[0]["metadata"]["labels"]["kubernetes.io/arch"], "amd64");
         let has = json!({"cpu": "95500m", "memory": "1073741824Ki", "nvidia.com/gpu": "8"});
         assert_eq!(nodes[1]["status"]["allocatable"], has);
         assert_eq!(nodes[2]["status"]["allocatable"].get("nvidia.com/gpu"), None);

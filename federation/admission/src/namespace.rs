@@ -4,13 +4,16 @@ use std::sync::Arc;
 
 use muster_core::State;
 use muster_kubeapi::kinds::{
-    NamespaceRules, StoredKind, add_team_settings, label_with_queue, queue_name, resume_for_queue,
+    NamespaceRules, StoredKind, add_pull_secrets, add_team_settings, label_with_queue, queue_name, render,
+    resume_for_queue,
 };
-use muster_model::{Key, Object, Uid, mutant};
+use muster_model::{Key, Kind, Object, Uid, kinds, mutant};
 use serde_json::Value;
 
 use crate::metadata::meta_of;
 use crate::pipeline_steps;
+
+const ACCOUNTS: &str = "serviceaccounts";
 
 /// Completes an object that a reconciler creates. It keeps the spelling of its owner's template, with which the reconciler
 /// compares it later.
@@ -47,6 +50,21 @@ pub fn set_container_defaults(state: &State, kind: &StoredKind, namespace: &str,
     if let Some(namespace) = state.get(&Key::namespace(namespace)) {
         add_team_settings(&kind.resource, object, namespace);
     }
+    if state.count(&Kind::new(ACCOUNTS)) > 0 {
+        add_pull_secrets(&kind.resource, object, |account| pull_secrets(state, namespace, account));
+    }
+}
+
+/// Returns the pull secrets of a ServiceAccount that the hub has. Naming others would hide those of the account on a cluster.
+fn pull_secrets(state: &State, namespace: &str, account: &str) -> Vec<String> {
+    let Some(account) = state.get(&Key::new(ACCOUNTS, namespace, account)) else { return Vec::new() };
+    let body = render::body(account);
+    let listed = body["imagePullSecrets"].as_array().into_iter().flatten();
+    let names = listed.filter_map(|secret| secret["name"].as_str());
+    names
+        .filter(|name| state.get(&Key::new(kinds::SECRET, namespace, name)).is_some())
+        .map(str::to_owned)
+        .collect()
 }
 
 /// Resumes a job that was suspended for its queue, as files for Kueue expect.

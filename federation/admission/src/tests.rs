@@ -173,3 +173,25 @@ fn mutants_of_child_jobs_are_caught() {
     ];
     muster_model::mutants::assert_each_is_caught(&caught_by);
 }
+
+#[test]
+fn pods_without_pull_secrets_get_those_of_their_account() {
+    let mut hub = Hub::with_team(&json!({}));
+    hub.store("Secret", "login", json!({}));
+    hub.store(
+        "ServiceAccount",
+        "default",
+        json!({"imagePullSecrets": [{"name": "login"}, {"name": "absent"}]}),
+    );
+    for (field, value, expected) in [
+        ("serviceAccountName", json!(""), json!([{"name": "login"}])),
+        ("serviceAccountName", json!("other"), json!(null)),
+        ("imagePullSecrets", json!([{"name": "own"}]), json!([{"name": "own"}])),
+    ] {
+        let mut object = job(false);
+        object["spec"]["template"]["spec"][field] = value;
+        let put = hub.create(kind("Job"), object).unwrap();
+        let body = muster_kubeapi::kinds::render::tree(&put.document.body);
+        assert_eq!(body["spec"]["template"]["spec"]["imagePullSecrets"], expected, "{field}");
+    }
+}

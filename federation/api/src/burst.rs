@@ -24,6 +24,17 @@ pub struct PoolExplanation {
     pub max: u32,
     pub cost_so_far: String,
     pub members: Vec<PoolMember>,
+    /// The console of the last member that did not join, until another one does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub console: Option<MemberConsole>,
+}
+
+/// The last lines of the consoles of a member's machines.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct MemberConsole {
+    pub member: String,
+    pub lines: Vec<String>,
 }
 
 /// The waiting jobs that would fit on a member of a pool.

@@ -10,6 +10,7 @@
 
 mod autoscaled;
 mod host;
+mod lessons;
 mod outlook;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,6 +31,8 @@ use crate::planner::Planner;
 
 /// The reason of the condition `Price` while a member costs more than the cap.
 const OVER_CAP: &str = "OverCap";
+/// An order may wait for days in GKE's queue, which is free. Its Nodes cost money.
+const QUEUED_BOOT_MAX: DurationMs = DurationMs::from_secs(1800);
 
 /// The leader's tracking state for all burst pools.
 #[derive(Clone, Debug, Default)]
@@ -156,7 +159,11 @@ impl BurstTracker {
             if tracker.under_way || tracker.retry_at.is_some_and(|at| now < at) {
                 continue;
             }
-            if let Some(command) = tracker.next_step(&look).or_else(|| tracker.more(&look, settled?)) {
+            let command = settled
+                .and_then(|view| tracker.learn(&look, view))
+                .or_else(|| tracker.next_step(&look))
+                .or_else(|| tracker.more(&look, settled?));
+            if let Some(command) = command {
                 tracker.under_way = true;
                 due.push((key.clone(), command));
             }
@@ -205,6 +212,12 @@ impl Look<'_> {
         } else {
             outlook::outlook(self, view)
         }
+    }
+
+    /// Returns the time in which machines that are paid for must work.
+    fn boot_timeout(&self) -> DurationMs {
+        let spec = &self.pool.spec;
+        if spec.is_queued_at_gke() { spec.join_timeout.min(QUEUED_BOOT_MAX) } else { spec.join_timeout }
     }
 
     /// Whether the intent is marked unwanted or its pool is being deleted.
@@ -360,7 +373,7 @@ impl PoolTracker {
         let Some(missing) = look.missing(intent) else {
             return Some(look.step(intent, IntentPhase::Ready, None));
         };
-        let timeout = look.pool.spec.join_timeout;
+        let timeout = look.boot_timeout();
         // A module may start the agent before the Nodes, which then get the whole time again.
         let awaits_nodes = self.clocks.contains_key(&(intent.id, Watched::Lost));
         let watched = if awaits_nodes { Watched::Lost } else { Watched::Joining };
@@ -389,7 +402,7 @@ impl PoolTracker {
             return drain(None);
         }
         // Otherwise interrupted machines would count towards `min` forever.
-        if self.lasted(intent, Watched::Lost, look.now) >= look.pool.spec.join_timeout {
+        if self.lasted(intent, Watched::Lost, look.now) >= look.boot_timeout() {
             return drain(Some("none of its Nodes works any more".to_owned()));
         }
         let whole = look.pool.active().filter(|intent| !intent.is_damaged());
@@ -400,8 +413,14 @@ impl PoolTracker {
         if !is_idle || ready <= spec.min as usize {
             return None;
         }
-        let was_used = look.used.contains(&intent.member) || !self.fresh.contains(&intent.id);
-        drain((!was_used && spec.min == 0).then(|| "no job ran on it while it was there".to_owned()))
+        drain(
+            (self.is_unused(look, intent) && spec.min == 0)
+                .then(|| "no job ran on it while it was there".to_owned()),
+        )
+    }
+
+    fn is_unused(&self, look: &Look<'_>, intent: &Intent) -> bool {
+        self.fresh.contains(&intent.id) && !look.used.contains(&intent.member)
     }
 
     /// Returns an update of the price condition, or a request for another member once demand has lasted long enough.

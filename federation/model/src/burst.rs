@@ -15,8 +15,8 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use crate::{
-    Accrual, ClusterSpec, CostMeter, DurationMs, Key, MemberName, MicroUsd, NodeShape, PoolHost, Principal,
-    TimeMs, Uid,
+    Accrual, Added, BootConsole, ClusterSpec, CostMeter, DurationMs, Key, MemberName, MicroUsd, NodeShape,
+    PoolHost, PoolLessons, Principal, TimeMs, Uid,
 };
 
 /// The module that starts members as processes of the leader's machine.
@@ -86,6 +86,10 @@ pub struct BurstPoolStatus {
     pub booked: MicroUsd,
     /// The members in a row that were created but did not join.
     pub failed_joins: FailedJoins,
+    /// The limits that its members have shown.
+    pub lessons: Added<Arc<PoolLessons>>,
+    /// The console of the last member that did not join, until another one does.
+    pub console: Added<Arc<BootConsole>>,
 }
 
 /// A number of members that were paid for and did not join.
@@ -404,6 +408,20 @@ pub enum BurstCommand {
         pool: Key,
         /// The requesting principal.
         principal: Principal,
+    },
+    /// Replace the pool's lessons, unless it was edited or resumed since they were drawn.
+    Learn {
+        /// The pool's key.
+        pool: Key,
+        /// All lessons.
+        lessons: Arc<PoolLessons>,
+    },
+    /// Keep the console of a member that did not join.
+    KeepConsole {
+        /// The pool's key.
+        pool: Key,
+        /// The console's last lines.
+        console: Arc<BootConsole>,
     },
     /// Set a pool condition.
     Tell {

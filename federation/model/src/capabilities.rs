@@ -1,5 +1,6 @@
 //! A member's capabilities, such as images and exec. The hub checks these instead of the backend's name.
 
+use crate::node_keys::{AMD64, ARCH, ARM64};
 use crate::{Backend, Cluster, GpuSource, ImageKey, ImageSupport};
 
 /// One thing that a member can do. Its position is its stored bit, so new ones come last.
@@ -37,6 +38,12 @@ pub enum Capability {
     CleanUp,
     /// Its attempts wait in a queue of its own, whose scheduler chooses their Nodes.
     OwnQueue,
+    /// It runs no command as root outside an image.
+    NonRoot,
+    /// Its Nodes have x86-64 processors. A cluster labels each Node instead.
+    Amd64,
+    /// Its Nodes have 64-bit Arm processors.
+    Arm64,
 }
 
 /// A set of capabilities. It keeps the bits of newer agents.
@@ -65,6 +72,14 @@ impl Capabilities {
     pub fn with(self, capability: Capability, is_given: bool) -> Capabilities {
         let bit = Capabilities::of(&[capability]).0;
         Capabilities(if is_given { self.0 | bit } else { self.0 & !bit })
+    }
+
+    /// Returns the processor of a member's Nodes, unless its agent has not reported one. Simulated Nodes count as amd64.
+    pub fn architecture(self) -> Option<&'static str> {
+        if self.has(Capability::Arm64) {
+            return Some(ARM64);
+        }
+        (self.has(Capability::Amd64) || !self.has(Capability::Programs)).then_some(AMD64)
     }
 
     /// Returns the capabilities that this version knows.
@@ -129,6 +144,23 @@ impl Cluster {
             return Some(ImageSupport::Runs);
         }
         self.has(Capability::Programs).then_some(ImageSupport::Ignored)
+    }
+
+    /// Returns the processor of the Nodes that have no label for it.
+    pub fn architecture(&self) -> Option<&str> {
+        match self.spec.labels.get(ARCH) {
+            Some(declared) => Some(declared),
+            None => self.capabilities().architecture(),
+        }
+    }
+
+    /// Whether any Node has this processor.
+    pub fn has_architecture(&self, name: &str) -> bool {
+        let labels = &self.status.node_labels;
+        if labels.are_told() {
+            return labels.of_key(ARCH).any(|label| *label.value == *name);
+        }
+        self.architecture() == Some(name)
     }
 
     /// Whether [`Cluster::capabilities`] includes this one.

@@ -65,12 +65,14 @@ impl Put {
         }
     }
 
-    /// Leaves a job's image out while older replicas run. A job that needs its image then keeps to Kubernetes members.
-    pub fn drop_image_below(&mut self, level: u32) {
-        if level < crate::level::IMAGES
-            && let crate::Spec::Job(job) = &mut self.spec
-        {
+    /// Leaves a job's image and demands out while older replicas run. A job that needs its image then keeps to Kubernetes members.
+    pub fn drop_needs_below(&mut self, level: u32) {
+        let crate::Spec::Job(job) = &mut self.spec else { return };
+        if level < crate::level::IMAGES {
             std::sync::Arc::make_mut(job).constraints.image = crate::Added::default();
+        }
+        if level < crate::level::DEMANDS {
+            std::sync::Arc::make_mut(job).constraints.demands = crate::Added::default();
         }
     }
 }

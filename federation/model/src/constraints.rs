@@ -15,6 +15,14 @@ pub mod node_keys {
     pub const HOSTNAME: &str = "kubernetes.io/hostname";
     /// The Node's operating system.
     pub const OS: &str = "kubernetes.io/os";
+    /// The Node's processor: [`AMD64`] or [`ARM64`].
+    pub const ARCH: &str = "kubernetes.io/arch";
+    /// The value of [`ARCH`] for x86-64.
+    pub const AMD64: &str = "amd64";
+    /// The value of [`ARCH`] for 64-bit Arm.
+    pub const ARM64: &str = "arm64";
+    /// Has the value `true` on a member whose arm64 Nodes take any image.
+    pub const MULTI_ARCH: &str = "muster.sh/multi-arch";
     /// The GPU model, as NVIDIA's GPU feature discovery labels it.
     pub const GPU_PRODUCT: &str = "nvidia.com/gpu.product";
     /// Has the value `simulated` on Nodes whose GPUs are only declared.
@@ -48,6 +56,19 @@ pub struct Constraints {
     pub data_versions: Vec<crate::DataUse>,
     /// Its image, and whether a member that runs it needs no Kubernetes.
     pub image: crate::Added<crate::ImageUse>,
+    /// The rules that only jobs with [`crate::Meta::has_demands`] have.
+    pub demands: crate::Added<Demands>,
+}
+
+/// Rules of a pod template that exclude the members that cannot honour them (decision 0141).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Demands {
+    /// Whether a container has `runAsNonRoot`.
+    pub non_root: bool,
+    /// The Node label of which all pods need the same value.
+    pub topology: Option<Arc<str>>,
+    /// Whether the job names an image and no architecture. Most images exist only for amd64.
+    pub prefers_amd64: bool,
 }
 
 /// A pod's `nodeSelector`, `nodeName` and required node affinity, combined.
@@ -95,6 +116,7 @@ impl Hash for Constraints {
             pod_traits,
             data_versions,
             image,
+            demands,
         } = self;
         if !self.is_empty() {
             (affinities, needs_kubernetes, needs_mounts, fenced_on_spot, independent).hash(state);
@@ -112,5 +134,6 @@ impl Hash for Constraints {
         }
         data_versions.iter().for_each(|data| data.hash(state));
         image.hash(state);
+        demands.hash(state);
     }
 }

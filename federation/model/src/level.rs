@@ -8,7 +8,7 @@ mod needs;
 pub use self::needs::{agent_level_of, level_of, level_of_fault};
 
 /// The highest level that this version supports. An entry that needs more stops the replica.
-pub const FEATURE_LEVEL: u32 = 58;
+pub const FEATURE_LEVEL: u32 = 61;
 
 /// Members whose clocks drift get a condition.
 pub const DRIFT_ALARMS: u32 = 1;
@@ -165,3 +165,9 @@ pub const AWAITED_OUTPUTS: u32 = 56;
 pub const LATE_RESUME: u32 = 57;
 /// A spread job stops using a Node on which its pods keep crashing.
 pub const BARRED_NODES: u32 = 58;
+/// New jobs avoid the members that cannot honour their [`crate::Demands`].
+pub const DEMANDS: u32 = 59;
+/// Burst pools record what their members could not run, and the console of one that did not join.
+pub const POOL_LESSONS: u32 = 60;
+/// Agents pass parameters to autoscalers, and announce the end of Nodes with a limited lifetime.
+pub const ORDER_PARAMETERS: u32 = 61;

@@ -77,6 +77,7 @@ mod object;
 mod output_slots;
 mod pack;
 mod placement_spec;
+mod pool_lessons;
 pub mod quantity;
 mod queue_status;
 mod quota;
@@ -113,7 +114,7 @@ pub use attempt::{
     Attempt, AttemptOutcome, AttemptReport, AttemptState, HeldAttempt, IndexFailures, PodCounts,
     ReportedState, Waiting,
 };
-pub use autoscaled_pool::AUTOSCALER_MODULE;
+pub use autoscaled_pool::{AUTOSCALER_MODULE, gke_queued};
 pub use availability::{Availability, Unavailable};
 pub use billing::{AttemptPrice, Creator, IntentPrice, JobRequest, RentedGpus, Reprice, Submission};
 pub use budget::{Budget, BudgetSpec};
@@ -140,7 +141,7 @@ pub use command::{
     Adopt, CapacityChange, Command, Connect, DeclareJobLost, Delete, Entry, Eviction, Exchange, FenceReason,
     IdleCommand, IdleStep, Join, NodesChange, Plan, Precondition, Propagation, Put, PutMode,
 };
-pub use constraints::{Constraints, NodeAffinity, node_keys};
+pub use constraints::{Constraints, Demands, NodeAffinity, node_keys};
 pub use content_digest::{ContentDigest, ParseDigestError};
 pub use cost_meter::{Accrual, CostMeter, HourlyRate};
 pub use data::{
@@ -211,6 +212,7 @@ pub use pack::{PackKey, StoredPack};
 pub use placement_spec::{
     Checkpoint, GpuChoice, GpuChoices, PartitionPolicy, PlacementChoice, PlacementSpec, SpotUse, SpreadOver,
 };
+pub use pool_lessons::{BootConsole, MemberAbilities, Misfit, PoolLessons};
 pub use queue_status::{Consumed, Inactive, PendingJob, QueueStatus, RefreshQueues};
 pub use quota::{
     Allotment, ClusterQueue, FairStrategy, Flavor, FlavorQuota, Fungibility, LocalQueue, PodsReady,

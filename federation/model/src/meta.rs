@@ -3,7 +3,7 @@
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use crate::{Creator, DocumentHash, Revision, TimeMs, Uid};
+use crate::{Added, Creator, DocumentHash, Revision, TimeMs, Uid};
 
 /// The metadata that the hub keeps for every object.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -28,6 +28,9 @@ pub struct Meta {
     pub typed_version: TypedVersion,
     /// The user to whom the cost of the object's runs is attributed.
     pub creator: Creator,
+    /// Whether this job, or the jobs of this owner, keep their [`crate::Demands`]. Objects of older releases and their children
+    /// do not, so that they go on running where they did.
+    pub has_demands: Added<bool>,
 }
 
 impl Meta {
@@ -44,6 +47,7 @@ impl Meta {
             idempotency: None,
             typed_version: TypedVersion::FIRST,
             creator: Creator(None),
+            has_demands: Added(false),
         }
     }
 }

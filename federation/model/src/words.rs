@@ -39,6 +39,9 @@ words! {
         Autoscaler: "autoscaler",
         CleanUp: "cleanUp",
         OwnQueue: "ownQueue",
+        NonRoot: "nonRoot",
+        Amd64: "amd64",
+        Arm64: "arm64",
     }
     CostKind {
         Compute: "compute",

@@ -3,17 +3,20 @@
 //! A hypothetical empty member is evaluated by the same rules as real ones, so the estimate counts the jobs that the
 //! next cycle would place on it.
 
+pub mod misfits;
+
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use muster_model::{
-    BurstPoolSpec, Capability, Cluster, ClusterStatus, Job, Key, MicroUsd, Nodes, PodClaim, PriceClass,
-    SpreadOver, TimeMs,
+    BurstPoolSpec, Capability, Cluster, ClusterStatus, Job, JobSpec, Key, MicroUsd, Nodes, PodClaim,
+    PoolLessons, PriceClass, SpreadOver, TimeMs,
 };
 use muster_quota::{Choice, Pods, ResourceQuotas, Usage};
 
 use crate::known::member::{Member, takes_jobs};
 use crate::known::view::View;
-use crate::offer::feasible::{Offer, could_ever_fit, offers, room};
+use crate::offer::feasible::{Offer, could_hold, offers, room};
 use crate::offer::resolve::resolve;
 use crate::packing::fit::fit;
 use crate::packing::typical::Typical;
@@ -47,6 +50,12 @@ pub struct PoolDemand {
     pub nodes: u32,
     /// The Nodes that the first job needs to start.
     pub nodes_of_first: u32,
+    /// The first job of each class that was counted.
+    pub examples: Vec<Key>,
+    /// The reason why a job is not counted, although it fits the pool's spec.
+    pub objection: Option<Arc<str>>,
+    /// Whether some jobs are left out only for a moment, after a failed pull.
+    pub has_resting: bool,
 }
 
 /// Returns the hourly price of one member of this pool.
@@ -75,14 +84,22 @@ pub fn pool_price(view: &View, pool: &BurstPoolSpec) -> Result<MicroUsd, Rejecte
 
 /// Computes the demand for one more member while `coming` others are being provisioned. Counts only jobs that the
 /// planner has tried and failed to place. O(classes x members + jobs that fit).
-pub fn pool_demand(view: &View, pool: &BurstPoolSpec, coming: usize, now: TimeMs) -> PoolDemand {
-    let candidate = Member::of_pool(pool, pool.host.0.as_ref().and_then(|host| view.member(host)), now);
+pub fn pool_demand(
+    view: &View,
+    pool: &BurstPoolSpec,
+    lessons: &PoolLessons,
+    coming: usize,
+    now: TimeMs,
+) -> PoolDemand {
+    let declared = Member::of_pool(pool, pool.host.0.as_ref().and_then(|host| view.member(host)), now);
     let room = vec![Nodes::new(pool.shapes.clone()); coming.saturating_add(1)];
     let mut packing = Packing {
         view,
         quotas: view.quotas().resource_quotas().clone(),
         now,
-        candidate,
+        candidate: declared.clone().with_lessons(lessons),
+        declared,
+        lessons,
         room,
         demand: PoolDemand::default(),
         first: None,
@@ -94,7 +111,7 @@ pub fn pool_demand(view: &View, pool: &BurstPoolSpec, coming: usize, now: TimeMs
         .classes()
         .filter(|class| class.needs_room)
         .take(MAX_CLASSES)
-        .for_each(|class| packing.add(class));
+        .for_each(|class| packing.consider(class));
     let Packing { demand, first, used, .. } = packing;
     PoolDemand { nodes: used.len() as u32, first: first.map(|position| position.job), ..demand }
 }
@@ -103,7 +120,11 @@ pub fn pool_demand(view: &View, pool: &BurstPoolSpec, coming: usize, now: TimeMs
 struct Packing<'a> {
     view: &'a View,
     now: TimeMs,
+    /// The member as the pool's spec describes it.
+    declared: Member,
+    /// The same member with the abilities of the pool's last one.
     candidate: Member,
+    lessons: &'a PoolLessons,
     room: Vec<Nodes>,
     demand: PoolDemand,
     first: Option<Position>,
@@ -118,6 +139,31 @@ struct Packing<'a> {
 }
 
 impl Packing<'_> {
+    fn consider(&mut self, class: &Class) {
+        if let Some(objection) = self.objection(class) {
+            self.demand.objection.get_or_insert(objection);
+            return;
+        }
+        self.demand.has_resting |= self.view.stuck().check_image(&class.namespace, &class.spec).is_err();
+        let before = self.demand.jobs;
+        self.add(class);
+        if self.demand.jobs > before {
+            self.demand.examples.extend(class.first().map(|first| first.job.clone()));
+        }
+    }
+
+    /// Returns the lesson, if any, that speaks against a member for these jobs.
+    fn objection(&self, class: &Class) -> Option<Arc<str>> {
+        if let Some(reason) = self.lessons.objection(misfits::kind_of(&class.namespace, &class.spec)) {
+            return Some(Arc::clone(reason));
+        }
+        self.lessons.abilities.as_ref()?;
+        let demand = resolve(self.view, &class.namespace, &class.spec).ok()?;
+        let refusal = offers(self.view.prices(), &demand, &self.candidate, self.now).err()?;
+        could_hold(self.view, &demand, &self.declared, self.now).ok()?;
+        Some(format!("the last member: {refusal}").into())
+    }
+
     fn add(&mut self, class: &Class) {
         let job = Application::of_class(self.view, class, self.now);
         let choices = if class.lane.is_some() {
@@ -236,14 +282,13 @@ impl Packing<'_> {
     }
 }
 
-/// Checks that a member could hold such a job if it were empty.
-fn could_hold(view: &View, demand: &Demand, member: &Member, now: TimeMs) -> Result<(), Rejected> {
-    let nodes = &member.cluster().status.nodes;
-    let mut result = Err(Rejected::NodesClosed);
-    for offer in offers(view.prices(), demand, member, now)? {
-        result = result.or_else(|_| could_ever_fit(demand, &offer, nodes));
-    }
-    result
+/// Returns the first pool of Terraform whose next member is expected to hold such a job.
+pub(crate) fn fitting_pool(view: &View, namespace: &str, spec: &Arc<JobSpec>, now: TimeMs) -> Option<Key> {
+    let mut pools = view.terraform_pools().peekable();
+    pools.peek()?;
+    let demand = resolve(view, namespace, spec).ok()?;
+    let (key, _) = pools.find(|(_, member)| could_hold(view, &demand, member, now).is_ok())?;
+    Some(key.clone())
 }
 
 /// Returns a better reason than `own`, which concerns a member's present Nodes, if its autoscaler could add others.

@@ -26,6 +26,7 @@ mod reason;
 mod report;
 mod request;
 
+pub use burst::misfits::{unplaced_misfits, unstarted_misfits};
 pub use burst::{PoolDemand, pool_demand, pool_price};
 pub use cycle::explain::{explain, explain_job, explain_queue, summarize_job};
 pub use cycle::graph::PlannedGraph;

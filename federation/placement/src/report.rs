@@ -70,6 +70,8 @@ pub struct PlacementReport {
     pub queue: Option<QueueReport>,
     /// The member that a long transfer must reach before the job leaves the queue.
     pub awaits_data_on: Option<MemberName>,
+    /// A burst pool whose members would hold the job, if no present member does.
+    pub pool: Option<Key>,
     /// The clusters: those that can take it now, best first, then the others by name.
     pub clusters: Vec<ClusterReport>,
 }
@@ -210,6 +212,11 @@ impl PlacementReport {
         {
             let data_wait = data_wait.map(|wait| format!("; the first part {wait}")).unwrap_or_default();
             return format!("{split}{data_wait}{}", if self.unfenced { UNFENCED } else { "" });
+        }
+        if let Some(Key { name, .. }) = &self.pool {
+            return format!(
+                "no present cluster can take it, but it fits pool {name}; see `muster burst why {name}`"
+            );
         }
         match (self.verdict, self.nearest()) {
             (Verdict::Now, _) => data_wait.unwrap_or_else(|| self.summary_now()),

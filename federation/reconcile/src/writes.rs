@@ -177,6 +177,6 @@ fn admit(state: &State, key: Key, object: Value, base: Base<'_>) -> Result<Put, 
         muster_admission::Write { kind: stored_kind(&key), key, object, base, tracking: Tracking::None };
     let verdict = muster_admission::admit(state, &Author::Hub, write);
     let mut put = verdict.result.map_err(Refusal::reason)?.put;
-    put.drop_image_below(state.feature_level());
+    put.drop_needs_below(state.feature_level());
     Ok(put)
 }

@@ -1,6 +1,6 @@
 //! Explains a burst pool's decision, for `muster burst why`.
 
-use muster_api::burst::{PoolDemand, PoolExplanation, PoolMember};
+use muster_api::burst::{MemberConsole, PoolDemand, PoolExplanation, PoolMember};
 use muster_leader::{PoolOutlook, PoolVerdict};
 use muster_model::{BurstPool, Intent, PoolConditionKind, TimeMs};
 
@@ -37,7 +37,14 @@ pub fn explain(
         max: pool.spec.max,
         cost_so_far: pool.cost_at(now).to_string(),
         members: pool.status.intents.iter().map(|intent| member(intent, viewer, now)).collect(),
+        console: console(pool),
     }
+}
+
+fn console(pool: &BurstPool) -> Option<MemberConsole> {
+    let kept = &pool.status.console;
+    let lines = kept.lines.iter().map(ToString::to_string).collect();
+    kept.is_set().then(|| MemberConsole { member: kept.member.to_string(), lines })
 }
 
 fn member(intent: &Intent, viewer: &Viewer, now: TimeMs) -> PoolMember {

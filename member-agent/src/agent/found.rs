@@ -47,9 +47,18 @@ pub(super) async fn found(
     let data_refusal = opened.data_refusal().unwrap_or_default().into();
     let file_support = file_support(opened, data, config);
     // A simulated member reports nothing, so that the backend in its Cluster counts.
-    let own = opened.backend().capabilities();
+    let own = with_processor(opened.backend().capabilities());
     let capabilities = Added(own.with(Capability::CleanUp, own != Capabilities::default()));
     Ok((CapacityChange { data_refusal, file_support, capabilities, ..known }, gpus))
+}
+
+/// Outside a cluster, this executable starts every pod, so all Nodes have its processor.
+fn with_processor(own: Capabilities) -> Capabilities {
+    if !own.has(Capability::Programs) || own.has(Capability::AllPodFields) {
+        return own;
+    }
+    own.with(Capability::Amd64, cfg!(target_arch = "x86_64"))
+        .with(Capability::Arm64, cfg!(target_arch = "aarch64"))
 }
 
 fn file_support(opened: &Opened, data: &DataFolder, config: &AgentConfig) -> FileSupport {

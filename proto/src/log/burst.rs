@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use muster_model::{
-    BurstCommand, BurstPool, BurstPoolSpec, BurstPoolStatus, DurationMs, FailedJoins, Intent, IntentId,
-    IntentPhase, IntentStep, MemberName, OpenGroups, PoolCondition, PoolConditionKind, PoolHost,
-    PowerOffAfter, TerminatedMachines, Termination,
+    BootConsole, BurstCommand, BurstPool, BurstPoolSpec, BurstPoolStatus, DurationMs, FailedJoins, Intent,
+    IntentId, IntentPhase, IntentStep, MemberAbilities, MemberName, Misfit, OpenGroups, PoolCondition,
+    PoolConditionKind, PoolHost, PoolLessons, PowerOffAfter, TerminatedMachines, Termination,
 };
 
 use super::FieldError;
@@ -42,7 +42,18 @@ durable_structs! {
         failed_at: failed_at_ms,
         booked: booked_micro_usd,
         failed_joins: failed_joins,
+        lessons: lessons,
+        console: console,
     }
+    PoolLessons => PoolLessons { since: since_ms, abilities: abilities, misfits: misfits }
+    MemberAbilities => MemberAbilities {
+        capabilities: capabilities,
+        can_fence: can_fence,
+        data_refusal: data_refusal,
+        file_support: file_support,
+    }
+    Misfit => Misfit { kind: kind, job: job required, uid: uid, reason: reason }
+    BootConsole => BootConsole { member: member, lines: lines }
     Intent => Intent {
         id: id,
         member: member,
@@ -96,6 +107,16 @@ impl Durable for BurstCommand {
                 pool: Some(pool.form()),
                 principal: principal.form(),
             }),
+            BurstCommand::Learn { pool, lessons } => burst_command::Command::Learn(pb::BurstLearn {
+                pool: Some(pool.form()),
+                lessons: Some(lessons.form()),
+            }),
+            BurstCommand::KeepConsole { pool, console } => {
+                burst_command::Command::KeepConsole(pb::BurstKeepConsole {
+                    pool: Some(pool.form()),
+                    console: Some(console.form()),
+                })
+            }
             BurstCommand::Tell { pool, condition } => burst_command::Command::Tell(pb::BurstTell {
                 pool: Some(pool.form()),
                 condition: Some(condition.form()),
@@ -123,6 +144,14 @@ impl Durable for BurstCommand {
             burst_command::Command::Resume(form) => BurstCommand::Resume {
                 pool: message("pool", form.pool)?,
                 principal: value("principal", form.principal)?,
+            },
+            burst_command::Command::Learn(form) => BurstCommand::Learn {
+                pool: message("pool", form.pool)?,
+                lessons: message("lessons", form.lessons)?,
+            },
+            burst_command::Command::KeepConsole(form) => BurstCommand::KeepConsole {
+                pool: message("pool", form.pool)?,
+                console: message("console", form.console)?,
             },
             burst_command::Command::Tell(form) => BurstCommand::Tell {
                 pool: message("pool", form.pool)?,

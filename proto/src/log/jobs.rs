@@ -1,8 +1,9 @@
 //! Durable forms of job specs.
 
 use muster_model::{
-    Added, Checkpoint, Completion, Constraints, DeviceClaim, GpuChoice, GpuChoices, ImageKey, ImageUse,
-    JobSpec, NodeAffinity, PartitionPolicy, PlacementChoice, PlacementSpec, PodSet, SpotUse, SpreadOver,
+    Added, Checkpoint, Completion, Constraints, Demands, DeviceClaim, GpuChoice, GpuChoices, ImageKey,
+    ImageUse, JobSpec, NodeAffinity, PartitionPolicy, PlacementChoice, PlacementSpec, PodSet, SpotUse,
+    SpreadOver,
 };
 
 use super::FieldError;
@@ -59,6 +60,7 @@ durable_structs! {
         devices: devices,
         uncounted: uncounted,
     }
+    Demands => Demands { non_root: non_root, topology: topology, prefers_amd64: prefers_amd64 }
     GpuChoice => GpuChoice { model: model, count: count }
     Checkpoint => Checkpoint { path: path, interval: interval_ms, size_bytes: size_bytes, location: location }
 }
@@ -82,6 +84,7 @@ impl Durable for Constraints {
             data_versions: self.data_versions.form(),
             image_key: self.image.key.map(|key| key.0),
             images_suffice: self.image.suffices,
+            demands: self.demands.form(),
         })
     }
 
@@ -100,6 +103,7 @@ impl Durable for Constraints {
             pod_traits: value("pod_traits", form.pod_traits)?,
             data_versions: value("data_versions", form.data_versions)?,
             image: Added(ImageUse { key: form.image_key.map(ImageKey), suffices: form.images_suffice }),
+            demands: value("demands", form.demands)?,
         })
     }
 }

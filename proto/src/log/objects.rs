@@ -32,6 +32,7 @@ durable_structs! {
         idempotency: idempotency,
         typed_version: typed_version,
         creator: creator,
+        has_demands: has_demands,
     }
     Deletion => Deletion { at: at_ms, grace_s: grace_s }
     Owner => Owner {

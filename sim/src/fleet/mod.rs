@@ -12,6 +12,8 @@ mod checkpoint_tests;
 #[cfg(test)]
 mod data_tests;
 #[cfg(test)]
+mod demand_tests;
+#[cfg(test)]
 mod fault_tests;
 pub mod faults;
 #[cfg(test)]
@@ -23,6 +25,10 @@ pub mod idle;
 mod idle_tests;
 #[cfg(test)]
 mod kueue_tests;
+#[cfg(test)]
+mod pool_tests;
+#[cfg(test)]
+mod pull_tests;
 #[cfg(test)]
 mod replica_tests;
 #[cfg(test)]

@@ -279,7 +279,11 @@ fn burst_pools_grow_only_for_jobs_with_quota() {
             [("one", 8), ("two", 8), ("a", 4), ("b", 4), ("c", 4)]
                 .map(|(name, gpus)| job(name, "a", 1, gpus, 0)),
         );
-        assert_eq!(pool_demand(&fleet.view, &pool, 0, fleet.now).jobs, jobs, "{quota} GPUs of quota");
+        assert_eq!(
+            pool_demand(&fleet.view, &pool, &muster_model::PoolLessons::default(), 0, fleet.now).jobs,
+            jobs,
+            "{quota} GPUs of quota"
+        );
     }
 }
 

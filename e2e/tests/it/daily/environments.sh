@@ -1,7 +1,8 @@
 # shellcheck shell=bash disable=SC2016
-# uv and pip reach the site's mirror, and a team's cache spares the second download. Pods are `restricted`.
+# uv and pip reach the site's mirror, and a team's cache spares the second download. A cluster's Pods are `restricted`.
 
-kubectl label namespace "$TEAM" pod-security.kubernetes.io/enforce=restricted
+# The process member runs its commands as root, so it takes no restricted pods.
+[ "$REGION" = lab ] || kubectl label namespace "$TEAM" pod-security.kubernetes.io/enforce=restricted
 "$TOOLS/python" "$CHECKOUT/e2e/tests/it/daily/mirror.py" "$ADDRESS" "$SITE" 2>>requests &
 mkdir project
 printf '[project]\nname = "work"\nversion = "1"\nrequires-python = ">=3.10"\ndependencies = ["greeting"]\n' >project/pyproject.toml

@@ -122,7 +122,7 @@ pub async fn run(mut args: RunArgs) -> anyhow::Result<Exit> {
         warn(&format!("muster: warning: {warning}"));
     }
     if args.plan {
-        return plan::show(&api, vec![submission.manifest], None).await;
+        return plan::show(&api, vec![submission.manifest], args.format).await;
     }
     args.job.send_files(&api, &mut submission.manifest).await?;
     prepare_folder(args.output.as_deref())?;

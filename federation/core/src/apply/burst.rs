@@ -61,6 +61,8 @@ impl Step<'_> {
                 self.audit(principal, AuditVerb::Update, pool, result)
             }
             BurstCommand::Tell { pool, condition } => self.tell_pool(pool, condition),
+            BurstCommand::Learn { pool, lessons } => self.learn_lessons(pool, lessons),
+            BurstCommand::KeepConsole { pool, console } => self.keep_console(pool, console),
         }
     }
 
@@ -263,7 +265,11 @@ impl Step<'_> {
 
     fn resume_pool(&mut self, key: &Key) -> Result<Answer, Rejection> {
         let (there, pool) = self.find_pool(key)?;
-        let object = self.change_pool(&there, BurstPool::resume);
+        let lessons = self.no_lessons();
+        let object = self.change_pool(&there, |pool| {
+            pool.resume();
+            *pool.status.lessons = lessons;
+        });
         if pool.is_paused() {
             self.note(&object, "Resumed", "The pool may buy members again", EventSeverity::Normal);
         }
@@ -342,6 +348,7 @@ fn count_join(pool: &mut BurstPool, step: &IntentStep, now: muster_model::TimeMs
     let is_affordable = pool.condition(PoolConditionKind::Price).is_none_or(|price| price.holds);
     if step.to == IntentPhase::Ready {
         pool.status.failed_joins = FailedJoins(0);
+        *pool.status.console = Arc::default();
     } else if step.failure.is_some() && is_affordable {
         pool.status.failed_joins.0 += 1;
         pool.status.failed_at = now;

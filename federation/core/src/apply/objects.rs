@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use muster_model::{
-    Answer, AuditVerb, Budget, BurstPool, Cluster, ClusterStatus, Creator, Dataset, Delete, Deletion,
-    GameDay, GameDayStatus, Job, JobSpec, Key, Meta, Notifier, Object, Precondition, Propagation, Put,
-    PutMode, Quota, Rejection, ResourceQuota, Revision, Spec, Status, TypedVersion, Uid, kinds, level,
+    Answer, AuditVerb, Budget, BurstPool, Cluster, ClusterStatus, Dataset, Delete, Deletion, GameDay,
+    GameDayStatus, Job, JobSpec, Key, Meta, Notifier, Object, Precondition, Propagation, Put, PutMode, Quota,
+    Rejection, ResourceQuota, Revision, Spec, Status, TypedVersion, Uid, kinds, level,
 };
 
 use super::Step;
+use super::origin::settle_demands;
 use crate::index::FOREGROUND;
 use crate::state::Garbage;
 
@@ -45,12 +46,14 @@ impl Step<'_> {
             idempotency: put.idempotency,
             typed_version: TypedVersion(put.typed_version),
             creator: self.creator_of(put),
+            has_demands: self.has_demands(put),
         };
         let status = self.first_status(&put.key, &put.spec);
         let mut object = Object { key: put.key.clone(), meta, document: put.document.clone(), status };
         if let Status::Job(job) = &mut object.status {
             self.state.pin_models(&put.key.namespace, &mut job.spec)?;
         }
+        settle_demands(&mut object);
         self.fix_data_versions(&mut object);
         self.pin_dependencies(&mut object)?;
         self.enroll(None, &mut object)?;
@@ -76,25 +79,6 @@ impl Step<'_> {
         job
     }
 
-    /// Returns the user to whom the runs of a new object are attributed. The hub's own jobs belong to their owner's creator.
-    fn creator_of(&self, put: &Put) -> Creator {
-        let causes_runs =
-            matches!(put.spec, Spec::Job(_)) || kinds::JOB_OWNERS.iter().any(|kind| put.key.is(kind));
-        if !causes_runs || self.state.feature_level < level::LIVE_COSTS {
-            return Creator(None);
-        }
-        // Users can name any owner, so theirs do not count.
-        let owners = if put.principal.as_str() == "system:hub" { &put.owners[..] } else { &[] };
-        for owner in owners {
-            let keys = kinds::JOB_OWNERS.map(|kind| Key::new(kind, &put.key.namespace, &owner.name));
-            let mut found = keys.iter().filter_map(|key| self.state.get(key));
-            if let Some(object) = found.find(|object| object.meta.uid == owner.uid) {
-                return object.meta.creator.clone();
-            }
-        }
-        Creator(Some(put.principal.clone()))
-    }
-
     fn replace(&mut self, put: &Put, precondition: Precondition) -> Result<Answer, Rejection> {
         let there = self.find(&put.key)?;
         check_precondition(&there, precondition)?;
@@ -108,6 +92,7 @@ impl Step<'_> {
         object.meta.finalizers = put.finalizers.clone();
         object.meta.typed_version = TypedVersion(put.typed_version);
         object.status = self.next_status(&there, &put.spec);
+        settle_demands(&mut object);
         self.enroll(Some(&there), &mut object)?;
         self.check_new_scopes(&there, &object)?;
         self.link_tree(Some(&there), &object)?;
@@ -345,7 +330,7 @@ impl Step<'_> {
                 Status::Cluster(Box::new(Cluster { spec: spec.clone(), status: cluster.status.clone() }))
             }
             (Status::BurstPool(pool), Spec::BurstPool(spec)) => {
-                Status::BurstPool(Box::new(pool.with_spec(spec)))
+                Status::BurstPool(Box::new(self.pool_with_spec(pool, spec)))
             }
             (Status::Dataset(dataset), Spec::Dataset(spec)) => {
                 Status::Dataset(Arc::new(self.dataset_with_spec(&there.key, dataset, spec)))

@@ -156,3 +156,54 @@ fn a_mutant_that_fences_old_jobs_is_caught() {
         jobs_of_older_versions_stay_under_keep_when_they_are_read_again,
     )]);
 }
+
+#[test]
+fn older_jobs_and_the_children_of_older_owners_have_no_demands() {
+    let mut world = World::new();
+    world.ok(create_job("old", 100, 1, 1));
+    world.ok(create(Key::new(kinds::CRON_JOB, "default", "before"), 101, Spec::Opaque));
+    world.ok(Command::RaiseFeatureLevel { level: level::DEMANDS });
+    world.ok(create(Key::new(kinds::CRON_JOB, "default", "after"), 102, Spec::Opaque));
+
+    let mut spec = JobSpec::clone(&job_spec(1, 1, false));
+    spec.constraints.demands.non_root = true;
+    let spec = Spec::Job(spec.into());
+    world.ok(put(Key::job("default", "old"), PutMode::Replace(Precondition::default()), spec.clone()));
+    assert!(!world.job("old").unwrap().spec.constraints.demands.non_root);
+
+    let cases = [
+        ("before", 101, "system:hub", false),
+        ("after", 102, "system:hub", true),
+        ("before", 101, "ada", true),
+    ];
+    for (uid, (owner, owner_uid, author, has_demands)) in (200..).zip(cases) {
+        let name = format!("child-{uid}");
+        let Command::Put(mut child) = create(Key::job("default", &name), uid, spec.clone()) else {
+            unreachable!()
+        };
+        child.principal = Principal::new(author);
+        child.owners = vec![Owner {
+            api_version: "batch/v1".into(),
+            kind: "CronJob".into(),
+            name: owner.into(),
+            uid: Uid(owner_uid),
+            controller: true,
+            block_deletion: false,
+        }];
+        world.ok(Command::Put(child));
+        assert_eq!(
+            world.job(&name).unwrap().spec.constraints.demands.non_root,
+            has_demands,
+            "{owner}, by {author}"
+        );
+    }
+}
+
+#[cfg(debug_assertions)]
+#[test]
+fn a_mutant_that_restricts_older_owners_is_caught() {
+    mutants::assert_each_is_caught(&[(
+        "children_of_old_owners_have_demands",
+        older_jobs_and_the_children_of_older_owners_have_no_demands,
+    )]);
+}

@@ -74,7 +74,9 @@ pub use pods::pod_mirror::{
 pub use pods::pod_settings::PodSettings;
 pub use registry::{ALL, STORED, registry};
 pub use stored::admit::{Admitted, READING_LEVEL, TYPED_VERSION, admit};
-pub use stored::container_defaults::{add_team_settings, keep_container_defaults, with_team_settings};
+pub use stored::container_defaults::{
+    add_pull_secrets, add_team_settings, keep_container_defaults, with_team_settings,
+};
 pub use stored::downgrade::downgrade;
 pub use stored::kind::{Lease, LeaseOf, Live, Reading, StoredKind};
 pub use stored::managers::{Managed, same_content};

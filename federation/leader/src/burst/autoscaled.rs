@@ -34,7 +34,8 @@ pub(super) fn needless_order<'a>(look: &Look<'a>, demand: &PoolDemand) -> Option
         return None;
     }
     let is_above_min = pool.active().count() > pool.spec.min as usize;
-    let has_no_use = demand.jobs == 0 && is_above_min && !mutant!(orders_outlive_their_jobs);
+    let has_no_use =
+        demand.jobs == 0 && !demand.has_resting && is_above_min && !mutant!(orders_outlive_their_jobs);
     let mut open = pool.active().filter(|intent| intent.phase == IntentPhase::Applying);
     open.find(|intent| has_no_use || look.is_unwanted(intent) || look.over_cap().is_some())
 }
@@ -45,7 +46,7 @@ fn outlook_alone(look: &Look<'_>, view: &View) -> PoolOutlook {
     let active = pool.active().count() as u32;
     let coming = pool.active().filter(|intent| intent.phase.is_coming()).count() as u32;
     let room = if coming > 0 { coming } else { pool.spec.max.saturating_sub(active) };
-    let mut demand = pool_demand(view, &pool.spec.with_nodes(room), 0, now);
+    let mut demand = pool_demand(view, &pool.spec.with_nodes(room), &pool.status.lessons, 0, now);
     // The stock may be enough for the first job alone.
     if last_failure(pool).is_some() {
         demand.nodes = demand.nodes_of_first;
@@ -54,7 +55,11 @@ fn outlook_alone(look: &Look<'_>, view: &View) -> PoolOutlook {
 
     let hourly = pool_price(view, &pool.spec);
     let is_giving_up = pool.active().any(|intent| intent.phase == IntentPhase::Destroying);
+    let ordered_at = pool.active().last().map(|last| last.requested_at);
+    let mut last_order = pool.active().filter(|intent| Some(intent.requested_at) == ordered_at);
+    let is_on_trial = active > 0 && demand.jobs > 0 && last_order.all(|intent| look.is_on_trial(intent));
     let refused = match coming {
+        0 if is_on_trial => Some(not_wanted("its newest Nodes are still idle", None)),
         0 if is_giving_up => Some(not_wanted("its agent is giving Nodes up", None)),
         0 => refusal(object, pool, &hourly, now, config).or_else(|| host::host_refusal(&pool.spec, state)),
         _ => Some(not_wanted(format!("it waits for the autoscaler; Nodes on order: {coming}"), None)),

@@ -1,7 +1,7 @@
 //! Checks that an existing member can take the Nodes of a pool.
 
 use muster_core::State;
-use muster_model::{BurstPoolSpec, Capability, Cluster, Key, Location, Readiness};
+use muster_model::{BurstPoolSpec, Capability, Cluster, Key, Location, Readiness, level};
 
 use super::{Verdict, not_wanted};
 
@@ -22,6 +22,9 @@ fn problem(pool: &BurstPoolSpec, host: &Cluster) -> Option<(String, &'static str
     }
     if pool.is_autoscaled() && !host.has(Capability::NodeOrders) {
         return Some(("has an agent that cannot ask for Nodes".to_owned(), "upgrade it"));
+    }
+    if pool.has_order_parameters() && status.agent_level.0 < level::ORDER_PARAMETERS {
+        return Some(("has an agent that would drop the parameters".to_owned(), "upgrade it"));
     }
     // Jobs are priced, and kept off spot machines, by their member.
     if spec.price_class != pool.member.price_class || !covers(&spec.location, &pool.member.location) {

@@ -8,8 +8,8 @@ use crate::config::Config;
 
 pub(super) fn outlook(look: &Look<'_>, view: &View) -> PoolOutlook {
     let Look { object, pool, state, now, config, .. } = *look;
-    let coming = pool.active().filter(|intent| intent.phase.is_coming()).count();
-    let demand = pool_demand(view, &pool.spec, coming, now);
+    let coming = pool.active().filter(|intent| intent.phase.is_coming() || look.is_on_trial(intent)).count();
+    let demand = pool_demand(view, &pool.spec, &pool.status.lessons, coming, now);
     let hourly = pool_price(view, &pool.spec);
     let refused =
         refusal(object, pool, &hourly, now, config).or_else(|| host::host_refusal(&pool.spec, state));
@@ -82,6 +82,13 @@ pub(super) fn judge(pool: &BurstPool, demand: &PoolDemand, hourly: MicroUsd) -> 
     let first =
         demand.first.as_ref().map(|key| format!("{}/{}", key.namespace, key.name)).unwrap_or_default();
     let (jobs, worth) = (demand.jobs, demand.wait_cost_per_hour);
+    if let (0, Some(objection)) = (jobs, &demand.objection) {
+        let reason = format!("its members do not run the jobs that wait; {objection}");
+        return not_wanted(
+            reason,
+            Some("change the jobs or the pool, or try again with `muster burst resume`"),
+        );
+    }
     if jobs == 0 {
         return not_wanted("no job waits that would fit a member and finds no place", None);
     }

@@ -203,6 +203,7 @@ fn level_of_burst(command: &BurstCommand) -> u32 {
         | BurstCommand::Destroy { .. }
         | BurstCommand::Tell { .. } => 0,
         BurstCommand::Resume { .. } | BurstCommand::Terminated(_) => POOL_SAFEGUARDS,
+        BurstCommand::Learn { .. } | BurstCommand::KeepConsole { .. } => POOL_LESSONS,
     }
 }
 
@@ -263,6 +264,7 @@ fn level_of_spec(spec: &Spec) -> u32 {
         Spec::Namespace(spec) if !spec.labels.is_empty() => QUEUES,
         Spec::PriceBook(book) if book.has_details() => PRICE_DETAILS,
         Spec::BurstPool(pool) if level_of_member(&pool.member) > 0 => level_of_member(&pool.member),
+        Spec::BurstPool(pool) if pool.has_order_parameters() => ORDER_PARAMETERS,
         Spec::BurstPool(pool) if pool.is_autoscaled() => AUTOSCALERS,
         Spec::BurstPool(pool) if pool.power_off_after.0.is_some() => POOL_SAFEGUARDS,
         Spec::BurstPool(pool) if pool.host.0.is_some() || &*pool.module != PROCESS_MODULE => BURST_MODULES,
@@ -287,6 +289,7 @@ fn level_of_job(spec: &JobSpec) -> u32 {
         ),
         (dependencies.any(|dependency| dependency.path.is_set()), KEPT_FILES),
         (spec.rules.serving.as_ref().is_some_and(|serving| *serving.links_ports), LANGUAGE_MODELS),
+        (spec.constraints.demands.is_set(), DEMANDS),
         (spec.constraints.image.is_set(), IMAGES),
         (!spec.constraints.is_empty(), CONSTRAINTS),
         (spec.rules.chain.is_some(), DEPENDENCIES),

@@ -75,6 +75,9 @@ pub fn explain_job(view: &View, key: &Key, job: &Job, now: TimeMs) -> PlacementR
     }
     let mut report = report.with_queue(queue);
     report.awaits_data_on = cycle.data_destination(&report, &spec);
+    if report.verdict == Verdict::Never {
+        report.pool = crate::burst::fitting_pool(view, &key.namespace, &spec, now);
+    }
     if report.lacks_room() && !job.is_live() {
         report.smaller = cycle.smaller_request(&position, job);
     }
@@ -269,6 +272,7 @@ impl Cycle<'_> {
             smaller: None,
             queue: None,
             awaits_data_on: None,
+            pool: None,
             clusters,
         }
     }

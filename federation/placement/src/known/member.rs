@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use muster_model::{
-    Added, AgentLevel, Availability, BurstPoolSpec, Cluster, ClusterStatus, Document, GPU_RESOURCES, Key,
-    MemberName, Meta, Nodes, Object, Readiness, Status, TimeMs, Uid, Unavailable, level,
+    Added, AgentLevel, Availability, BurstPoolSpec, Capability, Cluster, ClusterStatus, Document,
+    GPU_RESOURCES, Key, MemberName, Meta, Nodes, Object, PoolLessons, Readiness, Status, TimeMs, Uid,
+    Unavailable, gke_queued, level,
 };
 
 use crate::packing::packer::Packer;
@@ -20,10 +21,11 @@ impl Member {
     pub(crate) fn of_pool(pool: &BurstPoolSpec, host: Option<&Member>, now: TimeMs) -> Member {
         // Added Nodes are served by the agent of their host. A new member is assumed to get a current one.
         let current = AgentLevel(level::FEATURE_LEVEL);
+        let usual = host.map_or(pool.member.backend.capabilities(), |host| host.cluster().capabilities());
         let status = ClusterStatus {
             agent_level: host.map_or(current, |host| host.cluster().status.agent_level),
             file_support: host.map(|host| host.cluster().status.file_support.clone()).unwrap_or_default(),
-            capabilities: Added(host.map(|host| host.cluster().capabilities()).unwrap_or_default()),
+            capabilities: Added(usual.with(Capability::Amd64, true).with(Capability::NonRoot, true)),
             joined_at: Some(now),
             ready: Readiness::Ready { since: now },
             nodes: Nodes::new(pool.shapes.clone()),
@@ -34,8 +36,9 @@ impl Member {
         let mut key = Key::cluster("imagined");
         if pool.is_autoscaled() {
             spec.labels.extend(pool.member.labels.clone());
-            // A pod that asks for a GPU tolerates the taint of that name.
-            let taints = pool.member.taints.iter().filter(|taint| !GPU_RESOURCES.contains(&&*taint.key));
+            // A pod that asks for a GPU tolerates the taint of that name, and the agent adds a toleration of GKE's.
+            let is_tolerated = |key: &str| GPU_RESOURCES.contains(&key) || key == gke_queued::TAINT;
+            let taints = pool.member.taints.iter().filter(|taint| !is_tolerated(&taint.key));
             spec.taints.extend(taints.cloned());
             // Jobs may select the member by its name.
             if let Some(host) = host {
@@ -46,6 +49,22 @@ impl Member {
         let meta = Meta::new(Uid(0), TimeMs(0));
         let document = Document::default();
         Member(Arc::new(Object { key, meta, document, status: Status::Cluster(Box::new(cluster)) }))
+    }
+
+    /// Gives a pool's future member the abilities of its last one.
+    pub(crate) fn with_lessons(mut self, lessons: &PoolLessons) -> Member {
+        let Some(known) = &lessons.abilities else { return self };
+        if muster_model::mutant!(pools_ignore_abilities) {
+            return self;
+        }
+        if let Status::Cluster(cluster) = &mut Arc::make_mut(&mut self.0).status {
+            let status = &mut cluster.status;
+            *status.capabilities = known.capabilities;
+            status.can_fence = known.can_fence;
+            status.data_refusal.0 = Arc::clone(&known.data_refusal);
+            status.file_support = known.file_support.clone();
+        }
+        self
     }
 
     /// Spec and status.

@@ -35,6 +35,8 @@ pub struct PlacementPlan {
     pub(crate) ramp: Option<Ramp>,
     /// The earliest time at which a job that was held back may be placed.
     pub(crate) wake_at: Option<TimeMs>,
+    /// The images whose jobs have given way.
+    pub(crate) resting: super::stuck::RestingImages,
     pub(crate) admissions: Admissions,
 }
 

@@ -53,6 +53,8 @@ pub struct View {
     reservations: Reservations,
     closed: ClosedClaims,
     stuck: Stuck,
+    /// Whether any member or pool has arm64 Nodes.
+    has_arm: bool,
     spread: SpreadJobs,
     spot: Spot,
     store: Store,
@@ -125,6 +127,7 @@ impl View {
         for (job, left) in &plan.stuck {
             self.stuck.looked(job, left.as_ref(), plan.at);
         }
+        self.stuck.rest(&plan.resting);
         for (member, reservation) in &plan.reserved.changes {
             self.reserve(member, reservation.clone());
         }

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use muster_model::node_keys::{GPU_PRODUCT, GPU_SOURCE, HOSTNAME, MEMBER, NAME, OS};
+use muster_model::node_keys::{ARCH, GPU_PRODUCT, GPU_SOURCE, HOSTNAME, MEMBER, NAME, OS};
 use muster_model::{Cluster, GpuModel, GpuSource, NodeAffinity, Requirement, Selector, mutant};
 use muster_quota::node_label;
 
@@ -85,6 +85,7 @@ fn satisfying(member: &Member, requirement: &Requirement) -> NodeSet {
         GPU_PRODUCT => Some((0..count).filter(|node| requirement.allows(model(*node))).collect()),
         GPU_SOURCE if status.gpu_source == GpuSource::Simulated => all_have(Some("simulated")),
         OS => all_have(Some("linux")),
+        ARCH => all_have(member.cluster().architecture()),
         // Only clusters report extended resources, so other members are not asked for them.
         _ if requirement.resource().is_some() => None,
         _ => all_have(None),
@@ -94,6 +95,8 @@ fn satisfying(member: &Member, requirement: &Requirement) -> NodeSet {
 fn rejection(member: &Member, requirement: &Requirement) -> Rejected {
     if requirement.key().starts_with(FLAVOR_LABEL) {
         Rejected::OutsideFlavor(requirement.to_string()[FLAVOR_LABEL.len()..].into())
+    } else if **requirement.key() == *ARCH {
+        Rejected::Architecture(requirement.clone())
     } else if [MEMBER, NAME, HOSTNAME, GPU_PRODUCT, GPU_SOURCE, OS].contains(&&**requirement.key()) {
         Rejected::NodeAffinity(vec![requirement.clone()])
     } else if member.cluster().status.node_labels.are_told() {

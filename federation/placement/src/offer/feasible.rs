@@ -47,11 +47,12 @@ pub struct Offer {
 type Filter = fn(&Demand, &Member) -> Result<(), Rejected>;
 
 /// Filters that waiting does not change, except for a member that has yet to join.
-const FILTERS: [Filter; 14] = [
+const FILTERS: [Filter; 15] = [
     is_wanted,
     has_joined,
     may_use_namespace,
     runs_template,
+    honours_non_root,
     has_volumes,
     matches_cluster_selector,
     tolerates_taints,
@@ -116,6 +117,25 @@ pub(super) fn is_suitable(demand: &Demand, member: &Member) -> bool {
         Err(refusal) => refusal.is_temporary(),
     };
     uses.iter().any(|gpus| subsets.iter().any(|subset| fits(gpus, subset)))
+}
+
+/// Checks that a member could hold such a job if it were empty.
+pub fn could_hold(view: &View, demand: &Demand, member: &Member, now: TimeMs) -> Result<(), Rejected> {
+    let nodes = &member.cluster().status.nodes;
+    let mut result = Err(Rejected::NodesClosed);
+    for offer in offers(view.prices(), demand, member, now)? {
+        result = result.or_else(|_| could_ever_fit(demand, &offer, nodes));
+    }
+    result
+}
+
+/// Whether an empty member could hold all pods of a job within its highest price, now or once its Nodes are open.
+pub(super) fn could_ever_take(view: &View, demand: &Demand, member: &Member) -> bool {
+    // No deadline has passed at the time 0.
+    match could_hold(view, demand, member, TimeMs(0)) {
+        Ok(()) => true,
+        Err(refusal) => refusal.is_temporary() && is_suitable(demand, member),
+    }
 }
 
 /// Returns the GPU options and Node subsets that a job may use on a member.
@@ -233,6 +253,21 @@ fn runs_template(demand: &Demand, member: &Member) -> Result<(), Rejected> {
         (None, Some(field)) if !cluster.status.can_fence => Err(Rejected::CannotMount(Arc::clone(field))),
         (None, _) => Ok(()),
     }
+}
+
+/// A container from an image gets the template's user. Any other command gets the user that the member chooses.
+fn honours_non_root(demand: &Demand, member: &Member) -> Result<(), Rejected> {
+    let (cluster, constraints) = (member.cluster(), &demand.spec.constraints);
+    if !constraints.demands.non_root || muster_model::mutant!(non_root_jobs_run_as_root) {
+        return Ok(());
+    }
+    // Apptainer keeps the user of the Slurm job.
+    let is_in_container = cluster.has(Capability::Images)
+        && !cluster.has(Capability::OwnQueue)
+        && constraints.image.key.is_some();
+    let is_honoured =
+        is_in_container || cluster.has(Capability::AllPodFields) || cluster.has(Capability::NonRoot);
+    if is_honoured || !cluster.has(Capability::Programs) { Ok(()) } else { Err(Rejected::RunsAsRoot) }
 }
 
 fn has_volumes(demand: &Demand, member: &Member) -> Result<(), Rejected> {

@@ -4,8 +4,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use muster_model::node_keys::{ARCH, ARM64, HOSTNAME, MULTI_ARCH};
 use muster_model::{
-    Capability, ClusterStatus, NodeAffinity, NodeLabels, NodeShape, Nodes, Requirement, Taint, mutant,
+    Capability, ClusterStatus, NodeAffinity, NodeLabels, NodeShape, Nodes, Requirement, Selector, Taint,
+    mutant,
 };
 
 use super::affinity::{NodeSet, allowed, selected};
@@ -30,9 +32,10 @@ pub struct NodeSubset {
 pub fn subsets(demand: &Demand, member: &Member) -> Result<Vec<NodeSubset>, Rejected> {
     let ClusterStatus { nodes, node_labels, .. } = &member.cluster().status;
     let whole = allowed_nodes(demand, member)?;
-    let Some((label, is_must)) = one_value(demand).filter(|_| node_labels.are_told()) else {
-        return Ok(vec![whole]);
-    };
+    let Some((label, is_must)) = one_value(demand) else { return Ok(vec![whole]) };
+    if !node_labels.are_told() {
+        return without_labels(demand, member, whole);
+    }
     let alike = node_labels.alike(label, nodes.free.len() as u32);
     let mut subsets: Vec<NodeSubset> = alike.filter_map(|alike| whole.within(&alike)).collect();
     if !is_must {
@@ -42,6 +45,22 @@ pub fn subsets(demand: &Demand, member: &Member) -> Result<Vec<NodeSubset>, Reje
         return Err(Rejected::NodeLabels(Requirement::Same(Arc::clone(label))));
     }
     Ok(subsets)
+}
+
+/// Returns the subsets of a member whose Nodes differ only in their names.
+fn without_labels(demand: &Demand, member: &Member, whole: NodeSubset) -> Result<Vec<NodeSubset>, Rejected> {
+    let cluster = member.cluster();
+    let Some(label) = &demand.spec.constraints.demands.topology else { return Ok(vec![whole]) };
+    if cluster.spec.labels.contains_key(label) || mutant!(topology_needs_no_labels) {
+        return Ok(vec![whole]);
+    }
+    // A Slurm site chooses the machines itself.
+    if **label != *HOSTNAME || cluster.has(Capability::OwnQueue) {
+        return Err(Rejected::NoTopology(Arc::clone(label)));
+    }
+    let nodes = 0..cluster.status.nodes.free.len() as u32;
+    let single: Vec<NodeSubset> = nodes.filter_map(|node| whole.within(&BTreeSet::from([node]))).collect();
+    if single.is_empty() { Err(Rejected::NoTopology(Arc::clone(label))) } else { Ok(single) }
 }
 
 /// The Nodes that the job's selector, its tolerations and the affinity and devices of each pod set allow.
@@ -70,11 +89,22 @@ fn allowed_nodes(demand: &Demand, member: &Member) -> Result<NodeSubset, Rejecte
     Ok(NodeSubset { nodes: Some(Arc::new(all)), by_set, apart: false })
 }
 
-/// Removes the Nodes that are tainted or quarantined, or whose driver is too old.
+/// Removes the Nodes that are tainted or quarantined, or whose driver or processor does not suit the job.
 fn usable(demand: &Demand, member: &Member, nodes: NodeSet) -> Result<NodeSet, Rejected> {
     let status = &member.cluster().status;
+    let nodes = without_arm(demand, member, nodes)?;
     let untainted = without_tainted(demand, &status.node_labels, nodes, status.nodes.free.len() as u32)?;
     without_excluded(demand, member, untainted)
+}
+
+fn without_arm(demand: &Demand, member: &Member, nodes: NodeSet) -> Result<NodeSet, Rejected> {
+    let takes_any_image =
+        || member.cluster().spec.labels.get(MULTI_ARCH).is_some_and(|value| **value == *"true");
+    if !demand.avoids_arm || !member.cluster().has_architecture(ARM64) || takes_any_image() {
+        return Ok(nodes);
+    }
+    let others = Selector(vec![Requirement::NotIn(ARCH.into(), vec![ARM64.into()])]);
+    allowed(member, &NodeAffinity { terms: vec![others] }, &nodes).map_err(|_| Rejected::AvoidsArm)
 }
 
 /// Removes the Nodes that a burst pool is still adding or already removing.
@@ -125,8 +155,13 @@ pub fn taint_on_gpus(demand: &Demand, member: &Member) -> Option<Taint> {
 
 /// Returns the label whose value all pods should share, and whether that is required. `None` for a single pod.
 pub fn one_value(demand: &Demand) -> Option<(&Arc<str>, bool)> {
-    let several = pods(demand) > 1;
-    demand.spec.node_selector.0.iter().filter(|_| several).find_map(|requirement| match requirement {
+    if pods(demand) <= 1 {
+        return None;
+    }
+    if let Some(label) = &demand.spec.constraints.demands.topology {
+        return Some((label, true));
+    }
+    demand.spec.node_selector.0.iter().find_map(|requirement| match requirement {
         Requirement::Same(label) => Some((label, true)),
         Requirement::SameIfPossible(label) => Some((label, false)),
         _ => None,

@@ -21,7 +21,7 @@ pub struct Position {
 
 /// A class, by a hash of its jobs' common parts under a fixed key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ClassId(u128);
+pub struct ClassId(pub(crate) u128);
 
 impl Position {
     pub fn of(key: &Key, job: &Job) -> Position {

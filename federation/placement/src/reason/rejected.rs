@@ -85,6 +85,21 @@ pub enum Rejected {
     NoJobFiles(Arc<str>),
     /// The job's checkpoint folder is relative to the working folder of its image.
     CheckpointDirInImage,
+    /// The job has `runAsNonRoot`, and the member may run it as root.
+    RunsAsRoot,
+    /// The job's pods need one value of this label, and the member cannot ensure that.
+    NoTopology(Arc<str>),
+    /// No Node has the processor that the job names.
+    Architecture(Requirement),
+    /// The job names an image and no processor, and the suitable Nodes are arm64.
+    AvoidsArm,
+    /// The job's image could not be pulled, so other jobs get its place for a while.
+    GivesWay {
+        /// The member's message.
+        cause: Arc<str>,
+        /// The time of the next try.
+        until: TimeMs,
+    },
     /// No usable partition of the Slurm site has the job's GPUs for this namespace.
     NoPartition(Arc<str>),
     /// The job has no checkpoints, and takes longer than an allocation of the Slurm site.
@@ -266,6 +281,7 @@ impl Rejected {
             Rejected::AttemptNotOver { .. }
                 | Rejected::NotTold(_)
                 | Rejected::Budget(..)
+                | Rejected::GivesWay { .. }
                 | Rejected::ResourceQuota(_)
                 | Rejected::NotJoined
                 | Rejected::Claim(ClaimProblem::Unresolved)
@@ -299,6 +315,7 @@ impl Rejected {
             | Rejected::Budget(..)
             | Rejected::ResourceQuota(_)
             | Rejected::Refused(_)
+            | Rejected::GivesWay { .. }
             | Rejected::NotTold(_) => 0,
             Rejected::OutsideFlavor(_) | Rejected::BeingDeleted => 1,
             Rejected::NotJoined => 2,
@@ -313,6 +330,10 @@ impl Rejected {
             | Rejected::NeedsKubernetes(_)
             | Rejected::NeedsImages(_)
             | Rejected::CannotMount(_)
+            | Rejected::RunsAsRoot
+            | Rejected::NoTopology(_)
+            | Rejected::Architecture(_)
+            | Rejected::AvoidsArm
             | Rejected::VolumeElsewhere { .. }
             | Rejected::Taint(_)
             | Rejected::NodeTaint(_) => 6,

@@ -37,6 +37,8 @@ pub struct Demand {
     pub wait_cost_per_hour: MicroUsd,
     /// Whether the job requests `Fence` but cannot get it, and so runs under `Keep`.
     pub unfenced: bool,
+    /// Whether the job keeps off arm64, because its image may not run there and other Nodes could take it.
+    pub avoids_arm: bool,
     /// The run time that checkpoints hold, if the job has a deadline and has run before.
     pub saved_work: Option<DurationMs>,
     /// The size of the changed files in the job's last checkpoint, if the hub has measured one.
@@ -90,6 +92,7 @@ impl Demand {
             duration_source,
             wait_cost_per_hour,
             unfenced: false,
+            avoids_arm: false,
             saved_work: None,
             changed_checkpoint_bytes: None,
             hourly: LowestPrices::default(),

@@ -228,9 +228,13 @@ fn pool(world: &World) -> BurstPoolSpec {
 fn a_job_that_lacks_only_its_data_rents_no_machine() {
     let mut world = with_open_transfer();
     let pool = pool(&world);
-    assert_eq!(pool_demand(&world.view, &pool, 0, NOW).jobs, 0);
+    assert_eq!(pool_demand(&world.view, &pool, &muster_model::PoolLessons::default(), 0, NOW).jobs, 0);
     world.line("member aws-a onDemand aws/us-east-1 1*8xA100@8 disk=a");
-    assert_eq!(pool_demand(&world.view, &pool, 0, NOW).jobs, 1, "now it lacks room too");
+    assert_eq!(
+        pool_demand(&world.view, &pool, &muster_model::PoolLessons::default(), 0, NOW).jobs,
+        1,
+        "now it lacks room too"
+    );
 }
 
 #[test]

@@ -298,11 +298,13 @@ impl ProcessBackend {
 impl Backend for ProcessBackend {
     fn capabilities(&self) -> Capabilities {
         let has_only_images = self.config.images.as_ref().is_some_and(|images| !images.allows_host_commands);
+        let is_isolated = self.config.uid_range.is_some() || has_only_images;
         muster_model::Backend::Process
             .capabilities()
             .with(Capability::Images, self.images.is_some())
             .with(Capability::Limits, self.limits.holds())
-            .with(Capability::Isolation, self.config.uid_range.is_some() || has_only_images)
+            .with(Capability::Isolation, is_isolated)
+            .with(Capability::NonRoot, is_isolated || !nix::unistd::geteuid().is_root())
             .with(Capability::LiveOutputs, true)
     }
 

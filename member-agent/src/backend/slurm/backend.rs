@@ -302,7 +302,10 @@ fn install(shim: &ShimCommand, folders: &Folders) -> io::Result<Vec<String>> {
 impl Backend for SlurmBackend {
     fn capabilities(&self) -> Capabilities {
         let usual = muster_model::Backend::Slurm.capabilities();
-        usual.with(Capability::Images, self.images.is_some()).with(Capability::LiveOutputs, true)
+        usual
+            .with(Capability::Images, self.images.is_some())
+            .with(Capability::LiveOutputs, true)
+            .with(Capability::NonRoot, !nix::unistd::geteuid().is_root())
     }
 
     /// The login node stands in for the compute nodes here. Each keeper checks its own node again.

@@ -6,6 +6,7 @@
 mod capabilities;
 mod chains;
 mod checkpoints;
+mod demands;
 mod faults;
 mod game_days;
 mod gpu_use;

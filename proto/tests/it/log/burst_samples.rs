@@ -16,6 +16,8 @@ pub fn name(command: &BurstCommand) -> &'static str {
         BurstCommand::Terminated(_) => "burst-terminated",
         BurstCommand::Resume { .. } => "burst-resume",
         BurstCommand::Tell { .. } => "burst-tell",
+        BurstCommand::Learn { .. } => "burst-learn",
+        BurstCommand::KeepConsole { .. } => "burst-keep-console",
     }
 }
 
@@ -47,6 +49,8 @@ pub fn commands() -> Vec<Command> {
             intent: IntentId(0x0123_4567_89ab_cdef),
             machines: TerminatedMachines(vec!["agent".into(), "spot-01234567-0".into()]),
         }),
+        BurstCommand::Learn { pool: pool.clone(), lessons: lessons() },
+        BurstCommand::KeepConsole { pool: pool.clone(), console: console() },
         BurstCommand::Resume { pool: pool.clone(), principal: Principal::new("petra") },
         BurstCommand::Tell { pool, condition: condition() },
     ];
@@ -104,4 +108,20 @@ fn condition() -> PoolCondition {
         message: "terraform 1.11.4".into(),
         since: at(5),
     }
+}
+
+pub fn lessons() -> Arc<PoolLessons> {
+    let abilities = MemberAbilities {
+        capabilities: Capabilities(6),
+        can_fence: true,
+        data_refusal: "no volume".into(),
+        file_support: FileSupport { refusal: "no image".into(), ..FileSupport::default() },
+    };
+    let misfit =
+        Misfit { kind: 7, job: Key::job("team-a", "train"), uid: Uid(8), reason: "too small".into() };
+    Arc::new(PoolLessons { since: at(3), abilities: Some(abilities), misfits: vec![misfit] })
+}
+
+pub fn console() -> Arc<BootConsole> {
+    Arc::new(BootConsole { member: "spot-01234567".into(), lines: vec!["no driver".into()] })
 }

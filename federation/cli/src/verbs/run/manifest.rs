@@ -189,6 +189,7 @@ impl JobArgs {
         let mut spec = self.counts()?;
         spec["template"] = json!({"spec": {"restartPolicy": "Never", "containers": [self.container()?]}});
         self.pod.describe_image(&mut spec["template"], self.uses_entrypoint());
+        self.pod.options.place.select_architecture(&mut spec["template"]["spec"]);
         surroundings::complete(&mut spec["template"]);
         if let Some(time) = self.pod.options.time {
             spec["template"]["spec"]["activeDeadlineSeconds"] = json!(time.as_secs());

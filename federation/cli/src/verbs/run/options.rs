@@ -7,6 +7,7 @@ use clap::Args;
 use http::Method;
 use jiff::Timestamp;
 use muster_api::routes;
+use muster_model::node_keys::{AMD64, ARCH, ARM64};
 use muster_model::{CudaVersion, MicroUsd};
 use serde_json::{Map, Value, json};
 
@@ -59,6 +60,9 @@ pub struct PlaceArgs {
     /// Run only where the driver supports this CUDA, such as 12.4
     #[arg(long, value_name = "VERSION", value_parser = cuda, help_heading = PLACE)]
     cuda: Option<CudaVersion>,
+    /// Processor that the job needs [default with an image: amd64, if any such Node could take it]
+    #[arg(long, value_parser = [AMD64, ARM64, "any"], help_heading = PLACE)]
+    arch: Option<String>,
     /// Use of spot machines; without a value, require [default: prefer]
     #[arg(long, value_name = "USE", num_args = 0..=1, default_missing_value = "require")]
     #[arg(value_parser = ["never", "prefer", "require"], help_heading = PLACE)]
@@ -151,6 +155,18 @@ impl PlaceArgs {
             ("spot", self.spot.as_deref().map(Value::from)),
             ("maxHourlyCost", self.max_hourly_cost.as_deref().map(Value::from)),
         ])
+    }
+
+    /// Adds `--arch` to a pod's spec.
+    pub fn select_architecture(&self, pod: &mut Value) {
+        let rule = match self.arch.as_deref() {
+            None => return,
+            // Unlike `Exists`, this also matches the Nodes of older agents, which lack the label.
+            Some("any") => json!({"key": ARCH, "operator": "NotIn", "values": ["none"]}),
+            Some(name) => json!({"key": ARCH, "operator": "In", "values": [name]}),
+        };
+        let terms = json!({"nodeSelectorTerms": [{"matchExpressions": [rule]}]});
+        pod["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"] = terms;
     }
 
     fn cluster_selector(&self) -> Option<Value> {

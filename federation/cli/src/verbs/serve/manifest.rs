@@ -44,6 +44,7 @@ pub fn service(
     format_of_files: impl FnOnce() -> Result<&'static str, Failure>,
 ) -> Result<Value, Failure> {
     let mut predictor = pod;
+    args.place.select_architecture(&mut predictor);
     if !args.server.command {
         let mut model = predictor["containers"][0].take();
         let format = match &args.server.format {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use muster_model::{
     AUTOSCALER_MODULE, BurstPool, BurstPoolSpec, DurationMs, GpuModel, Intent, MemberName, NodeShape, Object,
-    PoolCondition, PoolConditionKind, PoolHost, PowerOffAfter, Resources, Spec, TimeMs,
+    PoolCondition, PoolConditionKind, PoolHost, PowerOffAfter, Resources, Spec, TimeMs, gke_queued,
 };
 use serde_json::{Value, json};
 
@@ -33,6 +33,8 @@ const NAME_MAX: usize = 54;
 const DEFAULT_TIME: DurationMs = DurationMs::from_secs(300);
 /// Default join timeout of the cloud modules, whose machines boot and download first.
 const CLOUD_JOIN_TIME: DurationMs = DurationMs::from_secs(900);
+/// Default join timeout of orders in GKE's queue.
+const QUEUED_JOIN_TIME: DurationMs = DurationMs::from_secs(14 * 86_400);
 /// Members run on for a day without the hub, so a shorter `powerOffAfter` ends jobs that would have survived.
 const POWER_OFF_ADVISED: DurationMs = DurationMs::from_secs(25 * 3600);
 
@@ -70,6 +72,9 @@ pub(crate) static KIND: StoredKind = StoredKind {
 
 fn default(object: &mut Value) {
     let Some(spec) = object.get_mut("spec").and_then(Value::as_object_mut) else { return };
+    if spec.get("variables").is_some_and(|variables| variables["provisioningClass"] == gke_queued::CLASS) {
+        set_default(spec, "joinTimeout", scalar::duration_text(QUEUED_JOIN_TIME));
+    }
     let module = spec.get("module").and_then(Value::as_str).and_then(burst_modules::find);
     if module.is_some_and(|module| module.provider.is_some())
         || spec.get("module").is_some_and(|it| it == AUTOSCALER_MODULE)

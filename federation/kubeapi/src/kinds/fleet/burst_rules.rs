@@ -1,6 +1,6 @@
 //! Checks that a burst pool suits its module.
 
-use muster_model::{AUTOSCALER_MODULE, PROCESS_MODULE};
+use muster_model::{AUTOSCALER_MODULE, PROCESS_MODULE, gke_queued};
 use serde_json::Value;
 
 use super::burst_modules::{self, CUSTOM, MODULES, Module, Need, OF_THE_HUB, POWERING_OFF, Takes};
@@ -30,6 +30,7 @@ pub(crate) fn check(spec: &At<'_>, errors: &mut Vec<FieldError>) {
     }
     if let Some(known) = known {
         check_built_in(known, spec, errors);
+        check_download(spec, errors);
     }
     let power_off = spec.field("powerOffAfter");
     if power_off.is_set() && !POWERING_OFF.contains(&module.text()) {
@@ -140,9 +141,39 @@ fn check_autoscaled(spec: &At<'_>, errors: &mut Vec<FieldError>) {
         errors.push(field.invalid("applies only to Terraform modules: leave it out"));
     }
     for (name, value) in spec.field("variables").entries() {
-        if name != "provisioningClass" || !value.value.is_string() {
-            errors.push(value.invalid("module autoscaler has only the text provisioningClass"));
+        match (name, value.value) {
+            ("provisioningClass", Value::String(_)) => {}
+            ("parameters", Value::Object(_)) => check_parameters(&value, errors),
+            _ => errors.push(
+                value.invalid("module autoscaler has only the text provisioningClass and the map parameters"),
+            ),
         }
+    }
+}
+
+fn check_parameters(parameters: &At<'_>, errors: &mut Vec<FieldError>) {
+    // A Node with a shorter life would get its notice before any job has started.
+    let shortest = 2 * (gke_queued::SHUTDOWN_SECONDS + gke_queued::NOTICE_SECONDS);
+    let longest = gke_queued::LIFETIME_MAX_SECONDS;
+    let is_lifetime =
+        |text: &str| text.parse::<u64>().is_ok_and(|seconds| (shortest..=longest).contains(&seconds));
+    for (name, value) in parameters.entries() {
+        if !value.value.is_string() {
+            errors.push(value.invalid("must be text: put it in quotes"));
+        } else if name == gke_queued::LIFETIME && !is_lifetime(value.text()) {
+            errors.push(value.invalid(format!("must be {shortest} to {longest} seconds")));
+        }
+    }
+}
+
+/// An executable that does not come from the hub needs its digest.
+fn check_download(spec: &At<'_>, errors: &mut Vec<FieldError>) {
+    let [url, digest] = ["muster_url", "muster_sha256"].map(|name| spec.down(&["variables", name]));
+    if url.is_set() != digest.is_set() {
+        let missing = if url.is_set() { digest } else { url };
+        errors.push(
+            missing.required("give muster_url and muster_sha256, or neither for the hub's own executable"),
+        );
     }
 }
 
@@ -224,6 +255,28 @@ mod tests {
             spec.powerOffAfter: Invalid value: "48h": applies only to aws-spot and gcp-spot: leave it out
             spec.powerOffAfter: Invalid value: "0s": must be greater than 0
         "#]].assert_eq(&cases.map(|pool| refusals(pool, None)).concat());
+    }
+
+    #[test]
+    fn an_own_executable_needs_its_digest() {
+        let pool = changed("aws-spot", "/variables/muster_url", json!("https://example.com/muster"));
+        assert!(refusals(pool, None).starts_with("spec.variables.muster_sha256: Required"));
+    }
+
+    #[test]
+    fn queued_orders_wait_for_days_and_have_checked_parameters() {
+        let queued = |lifetime: Value| {
+            let mut pool = changed("gcp-node-pool", "/module", json!("autoscaler"));
+            pool["spec"]["nodes"][0]["count"] = json!(1);
+            pool["spec"]["variables"] = json!({"provisioningClass": gke_queued::CLASS, "parameters": {gke_queued::LIFETIME: lifetime}});
+            pool
+        };
+        let admitted = admit(&burst_pool::KIND, queued(json!("3600")), None).unwrap();
+        let muster_model::Spec::BurstPool(spec) = admitted.spec else { panic!("no pool") };
+        assert!(spec.is_queued_at_gke() && spec.has_order_parameters());
+        assert_eq!(spec.join_timeout.0, 14 * 86_400_000);
+        assert!(refusals(queued(json!(3600)), None).contains("put it in quotes"));
+        assert!(refusals(queued(json!("600")), None).contains("must be 1800 to 604800 seconds"));
     }
 
     #[test]

@@ -11,7 +11,7 @@ use super::team_settings;
 use crate::kinds::fields::at::{object_in, objects_in, remove_field, set_default};
 use crate::resource::Resource;
 
-/// Holds `requests`, `limits`, `env`, `envFrom` and `hangTimeout` as JSON.
+/// Holds `requests`, `limits`, `env`, `envFrom`, `hangTimeout` and `pullSecrets` as JSON.
 const ANNOTATION: &str = "muster.sh/container-defaults";
 
 /// Gives an updated job the defaults of the stored one.
@@ -26,7 +26,43 @@ pub fn add_team_settings(resource: &Resource, job: &mut Value, namespace: &Objec
     if !resource.is_work() {
         return;
     }
-    let mut defaults = team_settings::container_defaults(namespace);
+    add(resource, job, team_settings::container_defaults(namespace));
+}
+
+/// Gives each pod without pull secrets those of its ServiceAccount, as Kubernetes does. `of_account` returns their names.
+pub fn add_pull_secrets(resource: &Resource, job: &mut Value, of_account: impl Fn(&str) -> Vec<String>) {
+    if !resource.is_work() {
+        return;
+    }
+    let mut by_account = Map::new();
+    let mut open = vec![&*job];
+    while let Some(value) = open.pop() {
+        open.extend(value.as_array().into_iter().flatten());
+        let Some(fields) = value.as_object() else { continue };
+        open.extend(fields.values());
+        let Some(account) = account_for_pulls(fields) else { continue };
+        let secrets: Vec<Value> = of_account(account).iter().map(|name| json!({"name": name})).collect();
+        if !secrets.is_empty() {
+            by_account.insert(account.to_owned(), secrets.into());
+        }
+    }
+    if !by_account.is_empty() {
+        add(resource, job, Map::from_iter([("pullSecrets".to_owned(), by_account.into())]));
+    }
+}
+
+/// Returns the ServiceAccount of a pod's spec that has no pull secrets of its own.
+fn account_for_pulls(pod: &Map<String, Value>) -> Option<&str> {
+    pod.get("containers")?;
+    if pod.get("imagePullSecrets").is_some_and(|own| !own[0].is_null()) {
+        return None;
+    }
+    let mut names =
+        ["serviceAccountName", "serviceAccount"].into_iter().filter_map(|field| pod.get(field)?.as_str());
+    Some(names.find(|name| !name.is_empty()).unwrap_or("default"))
+}
+
+fn add(resource: &Resource, job: &mut Value, mut defaults: Map<String, Value>) {
     if defaults.is_empty() {
         return;
     }
@@ -82,6 +118,11 @@ pub(crate) fn apply_at(pointer: &str, job: &mut Value) {
 fn apply_below(value: &mut Value, defaults: &Value) {
     match value {
         Value::Object(pod) if pod.get("containers").is_some_and(Value::is_array) => {
+            if let Some(secrets) =
+                account_for_pulls(pod).and_then(|account| defaults["pullSecrets"].get(account))
+            {
+                pod.insert("imagePullSecrets".to_owned(), secrets.clone());
+            }
             for list in ["initContainers", "containers"] {
                 for container in objects_in(pod, list) {
                     put_first(container, "env", "/name", defaults);

@@ -22,7 +22,7 @@ pub fn downgrade(put: &mut Put, level: u32) -> Option<String> {
     {
         Arc::make_mut(job).rules.files = None;
     }
-    put.drop_image_below(level);
+    put.drop_needs_below(level);
     put.drop_claims_below(level);
     let warning = drop_keep_below(put, level);
     if level >= READING_LEVEL {

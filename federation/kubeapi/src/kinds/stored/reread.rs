@@ -38,7 +38,7 @@ pub fn reread(kind: &StoredKind, object: &Object, by: Principal) -> Result<Optio
     managers::store(&mut admitted.document, managers::split(&object.document).1);
     let mut put = admitted.put(object.key.clone(), mode, by, None);
     // Every job has an image, so storing it would raise the generation of all.
-    put.drop_image_below(READING_LEVEL);
+    put.drop_needs_below(READING_LEVEL);
     Ok(Some(put))
 }
 

@@ -13,6 +13,11 @@ use crate::kinds::fields::at::At;
 /// Kueue's pod template annotations. They name a Node label whose value must, or should, be the same for all pods.
 const ONE_PLACE: &str = "kueue.x-k8s.io/podset-required-topology";
 const ONE_PLACE_IF_POSSIBLE: &str = "kueue.x-k8s.io/podset-preferred-topology";
+/// Kueue's annotations for slices of this many pods, each of which needs one value of a label.
+const SLICE_PLACE: &str = "kueue.x-k8s.io/podset-slice-required-topology";
+const SLICE_SIZE: &str = "kueue.x-k8s.io/podset-slice-size";
+/// The same for slices within slices: a JSON list of `topology` and `size`, the narrowest last.
+const SLICE_LAYERS: &str = "kueue.x-k8s.io/podset-slice-required-topology-constraints";
 
 /// The Nodes that a pod spec allows.
 pub(super) fn node_affinity(spec: &At<'_>, errors: &mut Vec<FieldError>) -> NodeAffinity {
@@ -49,6 +54,29 @@ pub(super) fn one_place(template: &At<'_>) -> Option<Requirement> {
     label(ONE_PLACE)
         .map(Requirement::Same)
         .or_else(|| label(ONE_PLACE_IF_POSSIBLE).map(Requirement::SameIfPossible))
+}
+
+/// Returns the annotation that keeps slices of several pods together, and its narrowest label.
+pub(super) fn slice_place<'a>(template: &At<'a>) -> Option<(At<'a>, Arc<str>)> {
+    let layers = template.metadata("annotations", SLICE_LAYERS);
+    if let Some(text) = layers.some_text() {
+        let list: Vec<serde_json::Value> = serde_json::from_str(text).ok()?;
+        let narrowest = list.iter().rfind(|layer| layer["size"] != 1)?;
+        return Some((layers, narrowest["topology"].as_str()?.into()));
+    }
+    let place = template.metadata("annotations", SLICE_PLACE);
+    let label = place.some_text()?.into();
+    let is_single = template.metadata("annotations", SLICE_SIZE).text() == "1";
+    (!is_single).then_some((place, label))
+}
+
+/// Returns the label that all pods must share. One domain for all of them also holds each slice, and a slice's level is never
+/// above that of its pod set.
+pub(super) fn required_topology(template: &At<'_>) -> Option<Arc<str>> {
+    match slice_place(template) {
+        Some((_, label)) => Some(label),
+        None => template.metadata("annotations", ONE_PLACE).some_text().map(Arc::from),
+    }
 }
 
 fn any_of(terms: Vec<Selector>) -> NodeAffinity {

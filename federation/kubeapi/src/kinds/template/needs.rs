@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use muster_model::node_keys::ARCH;
 use muster_model::{
-    Added, Capability, Constraints, DeviceClaim, DurationMs, GpuModel, ImageKey, ImageUse, NodeAffinity,
-    Resources, Selector, TaintEffect, Toleration,
+    Added, Capability, Constraints, Demands, DeviceClaim, DurationMs, GpuModel, ImageKey, ImageUse,
+    NodeAffinity, Resources, Selector, TaintEffect, Toleration,
 };
 
-use super::affinity::{node_affinity, one_place, take_gpu_model};
+use super::affinity::{node_affinity, one_place, required_topology, slice_place, take_gpu_model};
 use super::{ignored, processes, references, request};
 use crate::field::FieldError;
 use crate::kinds::fields::at::At;
@@ -27,6 +28,7 @@ pub(crate) struct PodNeeds {
     needs_kubernetes: Option<String>,
     needs_image: Option<String>,
     image: Option<ImageKey>,
+    demands: Demands,
     needs_mounts: Option<String>,
     volume_claims: Vec<Arc<str>>,
     device_claims: Vec<DeviceClaim>,
@@ -60,6 +62,9 @@ pub(crate) fn needs(template: &At<'_>, errors: &mut Vec<FieldError>) -> PodNeeds
         warnings.extend(spec.field("containers").items().filter_map(|item| image_warning(&item)));
     }
     let program = spec.field("containers").items().next().filter(|_| is_named);
+    let image = program.and_then(|program| program.field("image").some_text()).map(ImageKey::of);
+    let slices = slice_place(template);
+    warnings.extend(slices.map(|(at, _)| Warning::about(at.path, "keeps all slices in the same domain")));
     let grace_s = spec.field("terminationGracePeriodSeconds").count().unwrap_or(30);
     PodNeeds {
         request,
@@ -68,10 +73,11 @@ pub(crate) fn needs(template: &At<'_>, errors: &mut Vec<FieldError>) -> PodNeeds
         node_selector: Selector(
             one_place(template).into_iter().chain(request::on_its_node(&spec, &names)).collect(),
         ),
+        demands: demands(template, &affinity, image),
         affinity,
         needs_kubernetes: processes::refusal(&spec),
         needs_image: processes::missing_command(&spec).or(required),
-        image: program.and_then(|program| program.field("image").some_text()).map(ImageKey::of),
+        image,
         needs_mounts: processes::first_mount(&spec),
         volume_claims: references::volume_claims(&spec).map(Into::into).collect(),
         device_claims: spec.field("resourceClaims").items().map(|item| device_claim(&item)).collect(),
@@ -79,6 +85,19 @@ pub(crate) fn needs(template: &At<'_>, errors: &mut Vec<FieldError>) -> PodNeeds
         priority_class: spec.field("priorityClassName").some_text().map(Into::into),
         others: request::others(&spec, &names),
         warnings,
+    }
+}
+
+fn demands(template: &At<'_>, affinity: &NodeAffinity, image: Option<ImageKey>) -> Demands {
+    let spec = template.field("spec");
+    let flag = |holder: &At<'_>| holder.value["securityContext"]["runAsNonRoot"].as_bool();
+    let non_root =
+        processes::containers(&spec).iter().any(|container| flag(container).or(flag(&spec)) == Some(true));
+    let names_architecture = affinity.terms.iter().flat_map(|term| &term.0).any(|one| **one.key() == *ARCH);
+    Demands {
+        non_root,
+        topology: required_topology(template),
+        prefers_amd64: image.is_some() && !names_architecture,
     }
 }
 
@@ -92,7 +111,13 @@ pub(crate) fn constraints(sets: &[PodNeeds]) -> Constraints {
     let needs_kubernetes = sets.iter().find_map(|set| set.needs_kubernetes.as_deref());
     let needs_image = sets.iter().find_map(|set| set.needs_image.as_deref());
     let suffices = needs_kubernetes.is_none() && needs_image.is_some();
+    let demands = Demands {
+        non_root: sets.iter().any(|set| set.demands.non_root),
+        topology: sets.iter().find_map(|set| set.demands.topology.clone()),
+        prefers_amd64: sets.iter().any(|set| set.demands.prefers_amd64),
+    };
     Constraints {
+        demands: Added(demands),
         image: Added(ImageUse { key: sets.iter().find_map(|set| set.image), suffices }),
         affinities: sets.iter().filter(|_| is_restricted).map(|set| set.affinity.clone()).collect(),
         needs_kubernetes: needs_kubernetes.or(needs_image).map(Into::into),

@@ -51,7 +51,7 @@ pub(super) fn first_mount(spec: &At<'_>) -> Option<String> {
     })
 }
 
-fn containers<'a>(spec: &At<'a>) -> Vec<At<'a>> {
+pub(super) fn containers<'a>(spec: &At<'a>) -> Vec<At<'a>> {
     spec.field("initContainers").items().chain(spec.field("containers").items()).collect()
 }
 

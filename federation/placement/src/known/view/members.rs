@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use muster_model::node_keys::ARM64;
 use muster_model::{Key, MemberName, Object, PartitionPolicy};
 
 use super::View;
@@ -22,6 +23,7 @@ impl View {
             if self.members.remove(&name).is_some_and(|old| old.cluster().status.can_fence) {
                 self.look_for_fences();
             }
+            self.look_for_arm();
             self.retry_waiting_for_spot(true);
             // The member is no longer a data source.
             self.reservations.touch_all();
@@ -47,8 +49,8 @@ impl View {
             self.queue.gain();
         }
         let fences = |member: &Member| member.cluster().status.can_fence;
-        let fences_otherwise =
-            (fences(new) || old.is_some_and(fences)) && old.is_none_or(|old| !has_as_before(old, new));
+        let has_changed = old.is_none_or(|old| !has_as_before(old, new));
+        let fences_otherwise = (fences(new) || old.is_some_and(fences)) && has_changed;
         if old.is_none_or(|old| changed_as_a_whole(old.cluster(), new.cluster())) {
             self.queue.clear_unplaceable();
             self.reservations.reconsider();
@@ -63,6 +65,24 @@ impl View {
         }
         if fences_otherwise {
             self.look_for_fences();
+        }
+        if has_changed {
+            self.look_for_arm();
+        }
+    }
+
+    /// Whether any member or pool has arm64 Nodes.
+    pub(crate) fn has_arm(&self) -> bool {
+        self.has_arm
+    }
+
+    /// Retries the queue after a member or pool changed, since a job that has lost its last amd64 Node may use arm64 ones.
+    pub(super) fn look_for_arm(&mut self) {
+        let has_arm = self.possible_members().any(|member| member.cluster().has_architecture(ARM64));
+        self.has_arm = has_arm;
+        if has_arm {
+            self.retry();
+            self.reservations.touch_all();
         }
     }
 

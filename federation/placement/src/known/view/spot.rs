@@ -36,6 +36,9 @@ impl View {
         if self.spot.wake_at.take_if(|at| *at <= now).is_some() {
             self.retry();
         }
+        if self.stuck.end_rests(now) {
+            self.retry();
+        }
         self.spot.moves.wake(now);
         if let Some(ramp) = &mut self.spot.ramp {
             ramp.since.get_or_insert(now);
@@ -93,6 +96,11 @@ impl View {
         self.spot.checkpoints.extend(job.checkpoints.clone().map(|record| (new.meta.uid, record)));
     }
 
+    /// Returns the pools without an autoscaler, each with its future member.
+    pub(crate) fn terraform_pools(&self) -> impl Iterator<Item = (&Key, &Member)> {
+        self.spot.pools.iter().filter(|(key, _)| !self.spot.autoscaled.contains_key(key))
+    }
+
     pub(crate) fn autoscaled_pools(&self) -> impl Iterator<Item = (&Key, &BurstPoolSpec)> {
         self.spot.autoscaled.iter()
     }
@@ -104,12 +112,18 @@ impl View {
         self.spot.autoscaled.remove(key);
         self.spot.autoscaled.extend(whole.clone().map(|spec| (key.clone(), spec)));
         let pool = pool.filter(|pool| pool.spec.max > 0 && !pool.is_paused());
-        let new = pool.map(|pool| Member::of_pool(whole.as_ref().unwrap_or(&pool.spec), None, TimeMs(0)));
+        let new = pool.map(|pool| {
+            let planned = Member::of_pool(whole.as_ref().unwrap_or(&pool.spec), None, TimeMs(0));
+            planned.with_lessons(&pool.status.lessons)
+        });
         let old = self.spot.pools.remove(key);
         // Jobs that wait for a spot pool may start once it is gone.
         let is_same = old.as_ref().map(Member::cluster) == new.as_ref().map(Member::cluster);
         self.spot.pools.extend(new.map(|member| (key.clone(), member)));
         self.retry_waiting_for_spot(!is_same);
+        if !is_same {
+            self.look_for_arm();
+        }
     }
 
     pub(super) fn retry_waiting_for_spot(&mut self, has_changed: bool) {

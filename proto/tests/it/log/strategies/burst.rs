@@ -1,5 +1,7 @@
 //! Burst pools.
 
+use std::sync::Arc;
+
 use muster_model::*;
 use proptest::collection::{btree_map, vec};
 use proptest::option;
@@ -17,8 +19,10 @@ pub fn burst_pool() -> Of<BurstPool> {
         failed_at: time(),
         booked: money(),
         failed_joins: any::<u32>().prop_map(FailedJoins),
+        lessons: lessons().prop_map(Added),
+        console: console().prop_map(Added),
     });
-    each!(BurstPool { spec: burst_pool_spec().prop_map(std::sync::Arc::new), status: status })
+    each!(BurstPool { spec: burst_pool_spec().prop_map(Arc::new), status: status })
 }
 
 pub fn burst_pool_spec() -> Of<BurstPoolSpec> {
@@ -53,6 +57,8 @@ pub fn burst_command() -> Of<BurstCommand> {
             BurstCommand::Request { pool, uid, hourly, because, more }
         }),
         step.prop_map(BurstCommand::Step),
+        (key(), lessons()).prop_map(|(pool, lessons)| BurstCommand::Learn { pool, lessons }),
+        (key(), console()).prop_map(|(pool, console)| BurstCommand::KeepConsole { pool, console }),
         (key(), option::of(member()), principal())
             .prop_map(|(pool, member, principal)| BurstCommand::Destroy { pool, member, principal }),
         (key(), principal()).prop_map(|(pool, principal)| BurstCommand::Resume { pool, principal }),
@@ -95,4 +101,25 @@ fn condition() -> Of<PoolCondition> {
 
 fn phase() -> Of<IntentPhase> {
     proptest::sample::select(IntentPhase::ALL.to_vec()).boxed()
+}
+
+fn lessons() -> Of<Arc<PoolLessons>> {
+    let abilities = each!(MemberAbilities {
+        capabilities: any::<u64>().prop_map(Capabilities),
+        can_fence: any::<bool>(),
+        data_refusal: text(),
+        file_support: each!(FileSupport {
+            disk: text(),
+            pod_copy_mib: any::<Option<u64>>(),
+            refusal: text()
+        }),
+    });
+    let misfit = each!(Misfit { kind: any::<u128>(), job: key(), uid: uid(), reason: text() });
+    let lessons =
+        each!(PoolLessons { since: time(), abilities: option::of(abilities), misfits: vec(misfit, 0..3) });
+    lessons.prop_map(Arc::new).boxed()
+}
+
+fn console() -> Of<Arc<BootConsole>> {
+    each!(BootConsole { member: text(), lines: vec(text(), 0..3) }).prop_map(Arc::new).boxed()
 }

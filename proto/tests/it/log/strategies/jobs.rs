@@ -55,6 +55,12 @@ fn constraints() -> Of<Constraints> {
         data_versions: vec(super::transfers::data_use(), 0..3),
         checkpointed_in: option::of(location().prop_map(Arc::new)),
         pod_traits: vec(super::quota::pod_traits(), 0..2),
+        demands: each!(Demands {
+            non_root: any::<bool>(),
+            topology: option::of(text()),
+            prefers_amd64: any::<bool>()
+        })
+        .prop_map(Added),
         image: each!(ImageUse { key: option::of(any::<u32>().prop_map(ImageKey)), suffices: any::<bool>() })
             .prop_map(Added),
     })

@@ -56,6 +56,7 @@ pub fn meta() -> Of<Meta> {
         idempotency: option::of(hash()),
         typed_version: any::<u16>().prop_map(TypedVersion),
         creator: option::of(principal()).prop_map(Creator),
+        has_demands: any::<bool>().prop_map(Added),
     })
 }
 
