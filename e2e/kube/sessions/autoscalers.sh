@@ -84,7 +84,7 @@ eventually muster node quarantine broken
 pool_and_gang atomic 2
 system() { on 1 kubectl -n muster-system "$@"; }
 eventually prints 'count: 2.*best-effort-atomic' system get provisioningrequests -o yaml
-prints podtemplate/ system get podtemplates -o name
+prints 'NotIn.*broken' system get podtemplates -o yaml
 system patch "$(system get provisioningrequests -o name)" --type merge \
     -p 'status: {conditions: [{type: Failed, status: "True", message: out of stock}]}'
 eventually prints 'refused.*out of stock' kubectl get burstpool atomic -o json
@@ -108,8 +108,23 @@ kubectl delete burstpool atomic
 has 0 nodes $ordered
 eventually prints 'No resources' system get provisioningrequests,podtemplates
 
+echo "== GKE's queued class gets its parameters, and the end of its Node is a notice"
+pool_and_gang queued 1 '{provisioningClass: queued-provisioning.gke.io, parameters: {maxRunDurationSeconds: "3600"}}'
+eventually prints 'maxRunDurationSeconds: "3600".*queued-provisioning' system get provisioningrequests -o yaml
+add_node brief queued 0
+on 1 kubectl taint node brief cloud.google.com/gke-queued=true:NoSchedule
+on 1 kubectl wait --for condition=Ready node/brief
+on 1 kubectl patch node brief --subresource status -p 'status: {capacity: {nvidia.com/gpu: 8}, allocatable: {nvidia.com/gpu: 8}}'
+completes queued
+prints 'lifetime-seconds: "3600"' on 1 kubectl get node brief -o yaml
+on 1 kubectl annotate node brief --overwrite muster.sh/lifetime-seconds=900
+# A change of the pool makes the hub send its orders at once.
+kubectl label burstpool queued changed=yes
+eventually prints 'muster.sh/spot-notice.*terminate-' on 1 kubectl get node brief -o yaml
+kubectl delete burstpool queued
+
 muster cluster remove inside --yes
-on 1 kubectl delete nodes whole small thin late broken
+on 1 kubectl delete nodes whole small thin late broken brief
 on 1 kubectl uncordon kube-a-node
 system delete statefulset,pvc,secret,service --all
 system delete pv state-muster-agent-0

@@ -87,7 +87,7 @@ status: {capacity: $has, allocatable: $has}
 END
 }
 
-# pool_and_gang NAME NODES: a pool of such Nodes, and a job that needs all of them.
+# pool_and_gang NAME NODES [VARIABLES]: a pool of such Nodes, and a job that needs all of them.
 pool_and_gang() {
     kubectl create -f - <<END
 apiVersion: muster.sh/v1alpha1
@@ -95,6 +95,7 @@ kind: BurstPool
 metadata: {name: $1}
 spec:
   module: autoscaler
+  ${3:+variables: $3}
   cluster: inside
   location: {provider: onprem, region: inside}
   labels: {pool: $1}

@@ -106,6 +106,7 @@ fn order_message(order: &NodeOrder<'_>) -> Option<pb::NodeOrder> {
     let shape = spec.shapes.first()?;
     let resource = shape.gpu_model.as_ref().map(GpuModel::as_str).filter(|model| model.contains('/'));
     let class = spec.variables.get("provisioningClass").and_then(|text| serde_json::from_str(text).ok());
+    let parameters = spec.variables.get("parameters").and_then(|text| serde_json::from_str(text).ok());
     let labels = spec.member.labels.iter().map(|(key, value)| (key.to_string(), value.to_string()));
     Some(pb::NodeOrder {
         groups: order.groups().map(ToString::to_string).collect(),
@@ -116,6 +117,7 @@ fn order_message(order: &NodeOrder<'_>) -> Option<pb::NodeOrder> {
         node_selector: labels.collect(),
         tolerated: spec.member.taints.iter().map(|taint| taint.key.to_string()).collect(),
         provisioning_class: class.unwrap_or(ATOMIC.to_owned()),
+        parameters: parameters.unwrap_or_default(),
         timeout_seconds: spec.join_timeout.0.div_ceil(1000),
     })
 }

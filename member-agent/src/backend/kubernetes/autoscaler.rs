@@ -3,10 +3,12 @@
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::ResourceExt;
 use kube::api::{Api, ApiResource, DynamicObject, GroupVersionKind, ListParams, PostParams};
+use muster_model::gke_queued;
 use muster_proto::federation::pb::NodeOrder;
 use serde_json::{Value, json};
 
 use super::calls::{CallError, Calls, within};
+use super::{notices, placeholder_pod};
 
 const REQUESTS: (&str, &str) = ("autoscaling.x-k8s.io", "ProvisioningRequest");
 /// The conditions of a ProvisioningRequest after which no Node will come.
@@ -26,7 +28,10 @@ impl RequestState {
             let mut conditions = request.data["status"]["conditions"].as_array()?.iter();
             conditions.find(|condition| condition["type"] == kind && condition["status"] == status)
         };
-        let failure = FAILURES.into_iter().find_map(|kind| find(kind, "True"));
+        // GKE has then delivered all that it will, and the order's own time limit is days away.
+        let expiry =
+            (request.data["spec"]["provisioningClassName"] == gke_queued::CLASS).then_some("BookingExpired");
+        let failure = FAILURES.into_iter().chain(expiry).find_map(|kind| find(kind, "True"));
         let cause = failure.or_else(|| find("Provisioned", "False"));
         let message = cause.and_then(|condition| condition["message"].as_str());
         RequestState { has_failed: failure.is_some(), message: message.map(str::to_owned) }
@@ -70,6 +75,7 @@ impl Calls {
         &self,
         order: &NodeOrder,
         first: &Pod,
+        taken_hosts: &[String],
     ) -> Result<RequestState, CallError> {
         let namespace = first.namespace().unwrap_or_default();
         let name = first.name_any();
@@ -78,8 +84,17 @@ impl Calls {
         }
         let mut template = json!({"template": {"metadata": {"labels": first.labels()}, "spec": first.spec}});
         template["template"]["spec"]["nodeName"] = Value::Null;
+        placeholder_pod::avoid_by_name(&mut template["template"]["spec"], taken_hosts);
+        // The autoscaler's copy of a Node also has its notice.
+        if let Some(tolerations) = template["template"]["spec"]["tolerations"].as_array_mut() {
+            tolerations.push(json!({"key": notices::OWN, "operator": "Exists"}));
+        }
         let sets = json!([{"count": order.groups.len(), "podTemplateRef": {"name": name}}]);
-        let request = json!({"spec": {"provisioningClassName": order.provisioning_class, "podSets": sets}});
+        let mut request =
+            json!({"spec": {"provisioningClassName": order.provisioning_class, "podSets": sets}});
+        if !order.parameters.is_empty() {
+            request["spec"]["parameters"] = json!(order.parameters);
+        }
         for (kind, content) in [(("", "PodTemplate"), template), (REQUESTS, request)] {
             let mut object = DynamicObject::new(&name, &resource(kind)).data(content);
             object.owner_references_mut().extend(kube::Resource::owner_ref(first, &()));

@@ -59,6 +59,7 @@ mod manifest;
 mod marks;
 mod namespaces;
 mod node;
+mod node_lifetime;
 mod notices;
 mod orphans;
 mod outage;

@@ -7,8 +7,8 @@ use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use muster_model::quantity::units;
 use muster_model::{
-    GPU_RESOURCES, GpuModel, NodeSignal, Notice, PodRoom, Resources, Taint, TaintEffect, gpu_product,
-    is_device, is_extended, resource_label,
+    GPU_RESOURCES, GROUP_LABEL, GpuModel, NodeSignal, Notice, PodRoom, Resources, Taint, TaintEffect,
+    gke_queued, gpu_product, is_device, is_extended, resource_label,
 };
 
 use super::device_offer::Offer;
@@ -167,7 +167,14 @@ fn pods(list: &BTreeMap<String, Quantity>) -> Option<u32> {
 fn labels(node: &Node) -> impl Iterator<Item = (Arc<str>, Arc<str>)> {
     let labels = node.metadata.labels.iter().flatten();
     let labels = labels.map(|(key, value)| (Arc::from(&**key), Arc::from(&**value)));
-    labels.chain(taints(node).filter(|taint| !is_passing(taint)).map(|taint| taint.as_label()))
+    // GKE's taint keeps a queued Node for those who have ordered it.
+    let is_ours = label(node, GROUP_LABEL).is_some();
+    let lasting = taints(node).filter(|taint| !is_passing(taint));
+    labels.chain(
+        lasting
+            .filter(move |taint| !is_ours || *taint.key != *gke_queued::TAINT)
+            .map(|taint| taint.as_label()),
+    )
 }
 
 /// Returns the Node's extended resources as labels, except for the counted device.
@@ -200,10 +207,12 @@ fn is_passing(taint: &Taint) -> bool {
 }
 
 impl NodeView {
-    /// Returns the taint keys that are device resource names.
-    pub(super) fn tainted_devices(&self) -> impl Iterator<Item = Arc<str>> {
+    /// Returns the taint keys that the agent tolerates for its Pods: those of devices, and GKE's on a pool's Node.
+    pub(super) fn tolerated_taints(&self) -> impl Iterator<Item = Arc<str>> {
         let taints = self.labels.iter().filter_map(|(key, value)| Taint::of_label(key, value));
-        taints.map(|taint| taint.key).filter(|key| is_device(key))
+        let is_ours = self.labels.iter().any(|(key, _)| **key == *GROUP_LABEL);
+        let devices = taints.map(|taint| taint.key).filter(|key| is_device(key));
+        devices.chain(is_ours.then(|| gke_queued::TAINT.into()))
     }
 
     /// Counts the DRA devices, unless a device plugin advertises any.

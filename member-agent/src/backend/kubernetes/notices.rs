@@ -66,7 +66,7 @@ pub async fn taint_node(access: &Access, name: &str, metadata: &MetadataConfig) 
     Ok(())
 }
 
-async fn set_taint(nodes: &Api<Node>, name: &str, notice: Option<&Notice>) -> anyhow::Result<()> {
+pub(super) async fn set_taint(nodes: &Api<Node>, name: &str, notice: Option<&Notice>) -> anyhow::Result<()> {
     let node = within(nodes.get(name)).await.context("it needs the rights to get and patch its Node")?;
     let before = node.spec.and_then(|spec| spec.taints).unwrap_or_default();
     let others = before.iter().filter(|taint| taint.key != OWN).cloned();

@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use muster_model::{GROUP_LABEL, node_keys};
+use muster_model::{GROUP_LABEL, gke_queued, node_keys};
 use muster_proto::federation::pb::NodeOrder;
 use serde_json::{Value, json};
 
@@ -15,6 +15,8 @@ const CLASS: &str = "autoscaling.x-k8s.io/provisioning-class-name";
 /// The part of a Node's CPU and memory that a placeholder requests. Machine types double in size, so this excludes
 /// the next smaller one and leaves room for daemons.
 const REQUESTED_PERCENT: u64 = 75;
+/// An order may wait for days in GKE's queue, but must not hold a delivered Node for so long.
+const QUEUED_HOLD_SECONDS: u64 = 1800;
 
 /// Returns the placeholder for one group of an order. `has_request` says whether a ProvisioningRequest will cover it.
 pub(super) fn manifest(order: &NodeOrder, group: &str, owner: &str, has_request: bool) -> Value {
@@ -55,8 +57,21 @@ pub(super) fn scheduling_problem(pod: &Pod) -> Option<&str> {
     conditions.find(|it| it.type_ == "PodScheduled" && it.status == "False")?.message.as_deref()
 }
 
+/// Makes a placeholder's spec avoid these hosts, instead of Muster's labels. The Cluster Autoscaler imagines a new Node as a copy
+/// of an existing one with another host name, so it would add none to a group with a held Node. Karpenter refuses host names.
+pub(super) fn avoid_by_name(spec: &mut Value, hosts: &[String]) {
+    let others = json!({"key": node_keys::HOSTNAME, "operator": "NotIn", "values": hosts});
+    let nodes = json!({"nodeSelectorTerms": [{"matchExpressions": [others]}]});
+    spec["affinity"]["nodeAffinity"] = if hosts.is_empty() {
+        Value::Null
+    } else {
+        json!({"requiredDuringSchedulingIgnoredDuringExecution": nodes})
+    };
+}
+
 fn spec(order: &NodeOrder) -> Value {
-    let tolerated = order.tolerated.iter().chain([&order.gpu_resource]);
+    let of_class = (order.provisioning_class == gke_queued::CLASS).then_some(gke_queued::TAINT);
+    let tolerated = order.tolerated.iter().chain([&order.gpu_resource]).map(String::as_str).chain(of_class);
     let tolerations: Vec<Value> = tolerated.map(|key| json!({"key": key, "operator": "Exists"})).collect();
     let limits = json!({
         &order.gpu_resource: order.gpus.to_string(),
@@ -66,7 +81,7 @@ fn spec(order: &NodeOrder) -> Value {
     json!({
         "restartPolicy": "Never",
         // A bound placeholder frees its Node by itself if the hub falls silent.
-        "activeDeadlineSeconds": order.timeout_seconds.max(1),
+        "activeDeadlineSeconds": order.timeout_seconds.clamp(1, if of_class.is_some() { QUEUED_HOLD_SECONDS } else { u64::MAX }),
         "automountServiceAccountToken": false,
         "nodeSelector": order.node_selector,
         "tolerations": tolerations,

@@ -9,13 +9,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use k8s_openapi::api::core::v1::{Namespace, Node, Pod};
 use kube::ResourceExt;
 use kube::api::{Api, ListParams, Patch, PatchParams};
-use muster_model::GROUP_LABEL;
+use muster_model::{GROUP_LABEL, node_keys};
 use muster_proto::federation::pb::{NodeOrder, NodeOrders, OrderProgress, TaskResult};
 use serde_json::{Value, json};
 
 use super::autoscaler::RequestState;
 use super::calls::{CallError, Calls, NO_GRACE_SECONDS, Target, within};
 use super::placeholder_pod::{self, DO_NOT_DISRUPT, ORDERED_BY, has_ended, node_of, scheduling_problem};
+use super::{node_lifetime, notices};
+use crate::clock_off::wall_clock;
 
 const SYSTEM: &str = "muster-system";
 const NO_SCALE_DOWN: &str = "cluster-autoscaler.kubernetes.io/scale-down-disabled";
@@ -35,11 +37,23 @@ struct Found {
     nodes: Vec<Node>,
 }
 
+impl Found {
+    fn taken_hosts(&self) -> Vec<String> {
+        self.nodes.iter().filter_map(|node| node.labels().get(node_keys::HOSTNAME).cloned()).collect()
+    }
+
+    /// Whether a placeholder is on a Node that was held or quarantined after its creation.
+    fn is_misplaced(&self, pod: &Pod) -> bool {
+        node_of(pod).is_some_and(|name| self.nodes.iter().any(|node| node.name_any() == name))
+    }
+}
+
 impl Placeholders<'_> {
     /// Takes the cluster one step towards the orders.
     pub(super) async fn follow(&self, orders: &NodeOrders) -> Result<TaskResult, CallError> {
         let found = self.find().await?;
         self.mark_nodes(orders, &found).await?;
+        self.announce_ends(&found.nodes).await;
         let mut result = TaskResult::default();
         let mut open = BTreeSet::new();
         for order in &orders.wanted {
@@ -87,26 +101,40 @@ impl Placeholders<'_> {
         Ok(())
     }
 
+    /// Taints the Nodes whose lifetime is nearly over. The hub sends its orders at least once a minute.
+    async fn announce_ends(&self, nodes: &[Node]) {
+        for node in nodes {
+            let is_announced = notices::of_node(node).is_some_and(|notice| notice.is_final);
+            let Some(notice) = node_lifetime::notice(node, wall_clock()).filter(|_| !is_announced) else {
+                continue;
+            };
+            if let Err(error) = notices::set_taint(&self.nodes(), &node.name_any(), Some(&notice)).await {
+                tracing::warn!(node = node.name_any(), %error, "cannot announce the Node's end; the next pass tries again");
+            }
+        }
+    }
+
     async fn pursue(&self, order: &NodeOrder, found: &Found) -> Result<OrderProgress, CallError> {
         let is_held = |group: &String| found.nodes.iter().any(|node| group_of(node) == Some(group));
         let lacking: Vec<&String> = order.groups.iter().filter(|group| !is_held(group)).collect();
         let pods: Vec<&Pod> = lacking.iter().filter_map(|group| found.pods.get(*group)).collect();
-        let bound: Vec<&str> = pods.iter().filter_map(|pod| node_of(pod)).collect();
+        let bound: Vec<&str> =
+            pods.iter().filter(|pod| !found.is_misplaced(pod)).filter_map(|pod| node_of(pod)).collect();
         if bound.len() == lacking.len() {
             for (group, node) in lacking.iter().zip(bound) {
-                self.hold(node, group).await?;
+                self.hold(node, group, order).await?;
             }
             return Ok(OrderProgress { is_delivered: true, ..OrderProgress::default() });
         }
 
         let without_pod = lacking.iter().copied().filter(|group| !found.pods.contains_key(*group));
-        self.create(order, without_pod.collect()).await?;
+        self.create(order, without_pod.collect(), found).await?;
         // The next pass replaces them.
-        for pod in pods.iter().filter(|pod| has_ended(pod)) {
+        for pod in pods.iter().filter(|pod| has_ended(pod) || found.is_misplaced(pod)) {
             self.delete(pod).await?;
         }
         let request = match pods.iter().find(|pod| placeholder_pod::owns_request(pod)) {
-            Some(first) => self.calls.request_nodes(order, first).await?,
+            Some(first) => self.calls.request_nodes(order, first, &found.taken_hosts()).await?,
             None => RequestState::default(),
         };
         let of_scheduler = pods.iter().find_map(|pod| scheduling_problem(pod));
@@ -115,7 +143,7 @@ impl Placeholders<'_> {
         Ok(OrderProgress { is_delivered: false, is_refused: request.has_failed, reason })
     }
 
-    async fn create(&self, order: &NodeOrder, groups: Vec<&String>) -> Result<(), CallError> {
+    async fn create(&self, order: &NodeOrder, groups: Vec<&String>, found: &Found) -> Result<(), CallError> {
         if groups.is_empty() {
             return Ok(());
         }
@@ -123,8 +151,12 @@ impl Placeholders<'_> {
         let namespace = self.namespace.unwrap_or(if system.is_some() { SYSTEM } else { "default" });
         let has_request =
             !order.provisioning_class.is_empty() && self.calls.takes_provisioning_requests(namespace).await?;
+        let lacks_karpenter = self.calls.node_pools().await.is_ok_and(|pools| pools.is_empty());
         for group in groups {
-            let manifest = placeholder_pod::manifest(order, group, self.owner, has_request);
+            let mut manifest = placeholder_pod::manifest(order, group, self.owner, has_request);
+            if lacks_karpenter && !has_request {
+                placeholder_pod::avoid_by_name(&mut manifest["spec"], &found.taken_hosts());
+            }
             self.calls.create(namespace, &manifest).await?;
         }
         Ok(())
@@ -144,9 +176,12 @@ impl Placeholders<'_> {
     }
 
     /// Gives a Node to a group, and keeps both kinds of autoscaler from removing it.
-    async fn hold(&self, node: &str, group: &str) -> Result<(), CallError> {
+    async fn hold(&self, node: &str, group: &str, order: &NodeOrder) -> Result<(), CallError> {
         let labels = json!({GROUP_LABEL: group, ORDERED_BY: self.owner});
-        let annotations = json!({DO_NOT_DISRUPT: "true", NO_SCALE_DOWN: "true"});
+        let mut annotations = json!({DO_NOT_DISRUPT: "true", NO_SCALE_DOWN: "true"});
+        if let Some(seconds) = node_lifetime::of_order(order) {
+            annotations[node_lifetime::ANNOTATION] = json!(seconds);
+        }
         self.apply_to_node(node, json!({"labels": labels, "annotations": annotations})).await
     }
 

@@ -200,7 +200,7 @@ impl Inner {
         add_files(&mut pod, copies, self.helper_image.as_deref(), keeper)?;
         cache::give_to_keeper(&mut pod, &self.team_cache);
         // A Node with a device taint is assigned to jobs that need the device, so all of their pods must tolerate it.
-        let tainted = self.view.tainted_devices(&pod.node);
+        let tainted = self.view.tolerated_taints(&pod.node);
         manifest(&pod, &self.owner, &tainted, fence, self.dataset_volume.as_ref())
     }
 

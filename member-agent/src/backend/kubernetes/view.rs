@@ -323,8 +323,8 @@ impl View {
     }
 
     /// Returns a Node's taint keys that are device resource names.
-    pub(super) fn tainted_devices(&self, node: &str) -> Vec<Arc<str>> {
-        self.lock().nodes.get(node).into_iter().flat_map(NodeView::tainted_devices).collect()
+    pub(super) fn tolerated_taints(&self, node: &str) -> Vec<Arc<str>> {
+        self.lock().nodes.get(node).into_iter().flat_map(NodeView::tolerated_taints).collect()
     }
 
     /// Forgets a Pod whose object is being removed.
