@@ -2,6 +2,7 @@
 //! idle. The leader is killed midway. Uses the real `terraform`, whose built-in `terraform_data` needs no download.
 
 mod custom;
+mod first_pool;
 pub mod pool;
 mod states;
 

@@ -25,6 +25,7 @@ resource "terraform_data" "machine" {
 const SCRIPT: &str = r#"set -e
 case $1 in
 list) ls "$BURST_VAR_cloud" ;;
+console) seq 30; test -e "$BURST_VAR_cloud/$BURST_INTENT"; echo "no driver" ;;
 destroy) rm -f "$BURST_VAR_cloud/$BURST_INTENT" ;;
 esac
 "#;
@@ -134,6 +135,11 @@ async fn a_pool_uses_a_module_of_the_allowed_folder() {
     assert!(failed["failure"].as_str().unwrap().contains("did not join"), "{failed}");
     assert!(failed["cost"].as_str().unwrap().parse::<f64>().unwrap() > 0.0, "{failed}");
     assert!(!folder.path().join("cloud").join(failed["intent"].as_str().unwrap()).exists());
+
+    let mut why = Command::new(muster_exe());
+    why.args(["burst", "why", "mine"]).env("KUBECONFIG", federation.dir.join("kubeconfig"));
+    let why = String::from_utf8(why.output().unwrap().stdout).unwrap();
+    assert!(why.contains("Its consoles end with:\n  12\n") && why.ends_with("  30\n  no driver\n"), "{why}");
 }
 
 /// Writes `process-cluster` as the module `mine`, whose listing also has the lines of the file `states`. Returns its pool.

@@ -1,7 +1,9 @@
-//! `muster burst`: lists, explains and destroys members created by Terraform, resumes pools, and tests modules.
+//! `muster burst`: lists, explains and destroys members created by Terraform, writes and resumes pools, and tests modules.
 
 mod discover;
+mod init;
 mod join;
+mod machine_types;
 mod test;
 
 use clap::{Args, Subcommand};
@@ -33,17 +35,19 @@ pub struct BurstArgs {
 
 #[derive(Subcommand)]
 enum BurstVerb {
+    /// Print a first pool of spot machines, with its price
+    Init(init::InitArgs),
     /// Show all pools and their members
     List(ListArgs),
     /// Explain a pool's next action
     Why(WhyArgs),
     /// Drain and remove members of a pool
     Destroy(DestroyArgs),
-    /// Let a pool buy members again after three failed joins
+    /// Let a pool buy members again after failed joins, or for jobs that its members did not run
     Resume(ResumeArgs),
     /// Print the pools that match the NodePools of a member's Karpenter
     Discover(discover::DiscoverArgs),
-    /// Check a Terraform module against the contract of burst pools; needs a hub only for --join
+    /// Check a Terraform module against the contract of burst pools
     Test(test::TestArgs),
 }
 
@@ -98,6 +102,7 @@ struct ResumeArgs {
 /// Runs a verb about burst pools.
 pub async fn run(args: BurstArgs) -> anyhow::Result<Exit> {
     match args.verb {
+        BurstVerb::Init(args) => init::run(&args).await,
         BurstVerb::List(args) => list(&args).await,
         BurstVerb::Why(args) => why(&args).await,
         BurstVerb::Destroy(args) => destroy(&args).await,
@@ -278,6 +283,14 @@ fn reasons(answer: &PoolExplanation, paint: Paint) -> String {
     if !members.is_empty() {
         out.push('\n');
         out.push_str(&grid(&["MEMBER", "POOL", "PHASE", "SINCE", "COST", "WHY"], &members));
+    }
+    if let Some(console) = &answer.console {
+        let lines: Vec<String> = console.lines.iter().map(|line| format!("  {}\n", harmless(line))).collect();
+        out = format!(
+            "{out}\n{} did not join. Its consoles end with:\n{}",
+            harmless(&console.member),
+            lines.concat()
+        );
     }
     out
 }

@@ -4,12 +4,15 @@
 //!  Session stream --> service --> inbound --> leading (decisions), members (Pods, logs)
 //!  Exec stream -----> service --> members::execs
 //!  Files call ------> files ----> the store's routes in api
+//!  GET /boot -------> boot -----> the authority and the executable, for new machines
 //! ```
 
+mod boot;
 mod files;
 mod inbound;
 mod outbound;
 mod service;
 
+pub use boot::boot_routes;
 pub use files::files_service;
 pub use service::{AgentService, MESSAGE_MAX};

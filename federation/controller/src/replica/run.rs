@@ -26,7 +26,7 @@ use super::metrics::Metrics;
 use super::ops;
 use super::proxy::Proxy;
 use super::raft_service::RaftService;
-use crate::agents::{AgentService, MESSAGE_MAX as AGENT_MESSAGE_MAX, files_service};
+use crate::agents::{AgentService, MESSAGE_MAX as AGENT_MESSAGE_MAX, boot_routes, files_service};
 use crate::api::{self, ApiState, Denials};
 use crate::chaos;
 use crate::config::{Allowed, ControllerConfig, KnownReplicas, ReplicaConfig, StartError};
@@ -342,6 +342,7 @@ impl Edges {
         let agents = FederationServer::new(self.agents).max_decoding_message_size(AGENT_MESSAGE_MAX);
         let agents =
             tonic::service::Routes::new(agents).add_service(files_service(self.uploads)).into_axum_router();
+        let agents = agents.merge(boot_routes(store.hub.clone(), certificates.clone()));
         let serve = |port, auth, effects, router| {
             listen::serve(port, certificates.clone(), auth, effects, router, cancel.clone())
         };

@@ -15,6 +15,7 @@ mod autoscalers;
 mod child;
 mod error;
 mod folder;
+mod hub_address;
 mod modules;
 mod plan_limits;
 mod record;

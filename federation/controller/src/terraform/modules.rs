@@ -60,10 +60,10 @@ pub fn files(module: &str, custom: Option<&Path>) -> Result<Vec<File>, ModuleErr
             built_in!("process-cluster": "main.tf", "variables.tf", "outputs.tf", "member.sh")
         }
         "aws-spot" => {
-            built_in!("aws-spot": "main.tf", "variables.tf", "hub.tf", "member.sh", "offer/main.tf", "machines/main.tf", "machines/boot.sh")
+            built_in!("aws-spot": "main.tf", "variables.tf", "hub.tf", "member.sh", "offer/main.tf", "machines/main.tf", "machines/boot.sh", "machines/console.sh", "machines/executable.sh")
         }
         "gcp-spot" => {
-            built_in!("gcp-spot": "main.tf", "variables.tf", "hub.tf", "member.sh", "machines/main.tf", "machines/boot.sh", "overrides/preemption_notice.tf")
+            built_in!("gcp-spot": "main.tf", "variables.tf", "hub.tf", "member.sh", "machines/main.tf", "machines/boot.sh", "machines/console.sh", "machines/executable.sh", "overrides/preemption_notice.tf")
         }
         "aws-node-group" => {
             built_in!("aws-node-group": "main.tf", "variables.tf", "hub.tf", "member.sh", "offer/main.tf")

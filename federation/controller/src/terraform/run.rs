@@ -24,6 +24,10 @@ const SWEEP_LIMIT: Duration = Duration::from_secs(1800);
 const PLAN_MAX_BYTES: usize = 16 << 20;
 /// Bytes of a listing that are read.
 const LIST_MAX_BYTES: usize = 4 << 20;
+/// A member costs money while its console is read.
+const CONSOLE_LIMIT: Duration = Duration::from_secs(60);
+/// The lines of a console that are reported; the log has all of them.
+const CONSOLE_LINES: usize = 20;
 /// The part of a failure that is reported; the log has all of it.
 const TOLD_LINES: usize = 3;
 const TOLD_CHARS: usize = 500;
@@ -132,6 +136,24 @@ impl Run {
         self.script("destroy", Some(intent), 0).await.map(drop)
     }
 
+    /// Logs the consoles of the member's machines, and returns their last lines. A module need not offer them.
+    pub async fn console(&self) -> Vec<String> {
+        // The script of an older module may take an unknown verb for another.
+        let script = tokio::fs::read_to_string(self.folder.path().join("member.sh")).await;
+        if !script.is_ok_and(|text| text.contains("console)")) {
+            return Vec::new();
+        }
+        let text = match self.script("console", None, LIST_MAX_BYTES).await {
+            Ok(ended) => String::from_utf8_lossy(&ended.stdout).into_owned(),
+            Err(RunError::Cancelled) => return Vec::new(),
+            Err(RunError::Failed { reason, .. }) => format!("member.sh console failed: {reason}"),
+        };
+        self.folder.log("console", &text);
+        let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
+        let last = &lines[lines.len().saturating_sub(CONSOLE_LINES)..];
+        last.iter().map(|line| line.chars().take(TOLD_CHARS).collect()).collect()
+    }
+
     /// Runs the module's own script.
     async fn script(
         &self,
@@ -146,7 +168,7 @@ impl Run {
             args: vec!["member.sh".into(), verb.into()],
             folder: self.folder.path().to_owned(),
             env,
-            limit: SWEEP_LIMIT,
+            limit: if verb == "console" { CONSOLE_LIMIT } else { SWEEP_LIMIT },
             stdout_max_bytes,
         };
         self.ended("sweep", child::run(spec, &self.cancel).await)

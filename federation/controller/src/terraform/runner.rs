@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use muster_core::State;
 use muster_leader::{Holder, Listing, RunAction, RunEnd, RunInput, RunOrder, RunTracker, RunWork, strays};
 use muster_model::{
-    BurstCommand, Command, CredentialSpec, Delete, Document, DurationMs, Intent, JoinTokenSpec, Key, Kind,
-    MemberName, Precondition, Principal, Propagation, Put, PutMode, Spec, TimeMs, kinds,
+    BootConsole, BurstCommand, Command, CredentialSpec, Delete, Document, DurationMs, Intent, JoinTokenSpec,
+    Key, Kind, MemberName, Precondition, Principal, Propagation, Put, PutMode, Spec, TimeMs, kinds, level,
 };
 use muster_proto::federation::NodesRequest;
 use tokio::task::JoinSet;
@@ -207,6 +207,9 @@ impl Job {
         let of_store = |error: StoreError| failed("state", error.to_string());
         // A module that could not even be planned has no state, and its `destroy` would fail forever.
         let has_state = store.read(&holder.member).await.map_err(of_store)?.is_some();
+        if has_state {
+            self.keep_console(intent, &run).await;
+        }
         let mut destroyed = if has_state { run.destroy().await } else { Ok(()) };
         // Machines must stop costing money even if Terraform keeps failing.
         let swept = run.remove_tagged(self.order.tag()).await;
@@ -218,6 +221,22 @@ impl Job {
         store.remove(&holder.member, &Principal::new(holder.to_string())).await.map_err(of_store)?;
         run.folder.remove();
         Ok(())
+    }
+
+    /// Stores the console of a member that did not join, before its machines are removed.
+    async fn keep_console(&self, intent: &Intent, run: &Run) {
+        let state = self.parts.hub.stale();
+        let cluster = state.get(&Key::cluster(intent.member.as_str())).and_then(|object| object.cluster());
+        let has_joined = cluster.is_some_and(|cluster| !cluster.status.nodes.shapes.is_empty());
+        let is_kept = self.order.pool.status.console.member == intent.member.0;
+        if intent.failure.is_none() || has_joined || is_kept {
+            return;
+        }
+        let lines: Vec<Arc<str>> = run.console().await.into_iter().map(Arc::from).collect();
+        if !lines.is_empty() && state.feature_level() >= level::POOL_LESSONS {
+            let console = Arc::new(BootConsole { member: Arc::clone(&intent.member.0), lines });
+            self.parts.propose(BurstCommand::KeepConsole { pool: self.order.key.clone(), console }).await;
+        }
     }
 
     /// Reports the pool's terminated machines, and removes resources that have its tag but belong to no intent.

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail, ensure};
 use futures::future::BoxFuture;
-use muster_kubeapi::document::Encoding;
-use muster_kubeapi::kinds::burst_modules::{self, CUSTOM};
+use muster_kubeapi::document::{Dialect, Encoding, read_yaml};
+use muster_kubeapi::kinds::burst_modules::{self, CUSTOM, POWERING_OFF};
 use muster_kubeapi::kinds::{StoredKind, admit};
 use muster_kubeapi::validate::{FieldValidation, decode};
 use muster_model::{BurstPoolSpec, IntentId, Kind, MemberName, Spec, kinds};
@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::folder::{Folder, Workplace};
+use super::hub_address;
 use super::modules::{self, File};
 use super::run::Run;
 use super::values::Values;
@@ -25,6 +26,7 @@ use crate::config::TerraformConfig;
 use crate::random::{random_id, secret};
 
 const POOL: &str = "trial";
+const DOCUMENTS_MAX: usize = 100;
 
 /// A module and the pool to try it with.
 pub struct ModuleTrial {
@@ -32,6 +34,8 @@ pub struct ModuleTrial {
     spec: Arc<BurstPoolSpec>,
     /// A random id in place of a hub's, which keeps the resources apart from those of real hubs.
     id: u128,
+    /// The URLs of a real hub's ports for agents, for a trial that does not join it.
+    pub hub_urls: Option<String>,
 }
 
 /// A real hub for the member to join.
@@ -73,7 +77,7 @@ impl ModuleTrial {
         let kind = StoredKind::of(&Kind::new(kinds::BURST_POOL)).context("the kind BurstPool")?;
         let mut pool = match pool {
             Some(text) => {
-                decode(&kind.resource, text, Encoding::Yaml, FieldValidation::Strict)
+                decode(&kind.resource, &pool_in(text), Encoding::Yaml, FieldValidation::Strict)
                     .map_err(|status| anyhow!("{}", status.message))?
                     .object
             }
@@ -89,12 +93,17 @@ impl ModuleTrial {
             anyhow!("the module needs another pool; name one with -f:\n  {}", errors.join("\n  "))
         })?;
         let Spec::BurstPool(spec) = admitted.spec else { bail!("the file holds no BurstPool") };
-        Ok(ModuleTrial { module: files, spec, id: random_id() })
+        Ok(ModuleTrial { module: files, spec, id: random_id(), hub_urls: None })
     }
 
     /// The pool that the module is tried with.
     pub fn spec(&self) -> &BurstPoolSpec {
         &self.spec
+    }
+
+    /// Whether the machines would use the hub's own addresses, because the pool names no others.
+    pub fn needs_hub_urls(&self) -> bool {
+        boots_machines(&self.spec) && declared_hub_urls(&self.spec).is_none()
     }
 
     /// The name of the member, or of the Node group.
@@ -120,7 +129,7 @@ impl ModuleTrial {
         let (join_url, ca_pin, token, joined) = match hub {
             Some(hub) => (hub.join_url, hub.ca_pin, hub.token, Some(hub.joined)),
             None => (
-                format!("https://{}", port.local_addr()?),
+                self.hub_urls.clone().unwrap_or(format!("https://{}", port.local_addr()?)),
                 format!("sha256:{:064x}", self.id),
                 secret(),
                 None,
@@ -176,6 +185,10 @@ impl Trial<'_> {
     async fn dry_checks(&mut self) -> Option<()> {
         let version = version_of(&self.run.terraform, &self.run.cancel).await;
         self.note("terraform", version.map_err(|missing| anyhow!(missing)))?;
+        if boots_machines(self.values.spec) {
+            let urls = declared_hub_urls(self.values.spec).unwrap_or(self.values.join_urls.to_owned());
+            self.note("hub", hub_address::check(&urls, self.values.spec).await)?;
+        }
         self.note("list", self.is_listed(false).await.map(|()| "member.sh list works".to_owned()))?;
         let plan = match self.run.plan(self.values.spec).await {
             Ok(plan) => plan,
@@ -213,12 +226,14 @@ impl Trial<'_> {
         let limit = self.values.spec.join_timeout;
         let in_time = tokio::time::timeout(Duration::from_millis(limit.0), joined);
         let ended = self.run.cancel.run_until_cancelled(in_time).await.context("it was cancelled")?;
-        ended.map_err(|_| {
-            anyhow!(
-                "it did not join with working Nodes within {} (spec.joinTimeout): see the machines' consoles, and check that they reach the hub",
-                limit.short()
-            )
-        })?
+        if let Ok(result) = ended {
+            return result;
+        }
+        let cause = match self.run.console().await.last() {
+            Some(line) => format!("the console ends with: {line}"),
+            None => "see the machines' consoles, and check that they reach the hub".to_owned(),
+        };
+        bail!("it did not join with working Nodes within {} (spec.joinTimeout): {cause}", limit.short())
     }
 
     /// Plans again with the values that differ between leaders.
@@ -262,6 +277,26 @@ impl Trial<'_> {
         self.checks.push(Check { name, passed, detail: result.unwrap_or_else(|error| format!("{error:#}")) });
         passed.then_some(())
     }
+}
+
+/// Returns the only pool of a file with several documents, as `muster burst init` prints it. Any other file stays as it is.
+fn pool_in(file: &[u8]) -> Vec<u8> {
+    let documents =
+        read_yaml(&String::from_utf8_lossy(file), DOCUMENTS_MAX, Dialect::Kubectl).unwrap_or_default();
+    let pools: Vec<_> = documents.iter().filter(|document| document.value["kind"] == "BurstPool").collect();
+    match pools[..] {
+        [pool] if documents.len() > 1 => pool.value.to_string().into_bytes(),
+        _ => file.to_vec(),
+    }
+}
+
+/// Whether a built-in module starts an agent in a cloud.
+fn boots_machines(pool: &BurstPoolSpec) -> bool {
+    POWERING_OFF.contains(&&*pool.module)
+}
+
+fn declared_hub_urls(pool: &BurstPoolSpec) -> Option<String> {
+    serde_json::from_str(pool.variables.get("hub_url")?).ok()
 }
 
 fn created(plan: &Value) -> impl Iterator<Item = &Value> {

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use muster_api::routes;
 use muster_controller::{Check, ModuleTrial, TrialReport};
 use serde_json::json;
 
@@ -42,8 +43,14 @@ pub async fn run(args: &TestArgs) -> anyhow::Result<Exit> {
         std::fs::read(path).map_err(|error| Failure::input(format!("-f {}: {error}", path.display())))
     };
     let pool = args.filename.as_ref().map(read).transpose()?;
-    let trial = ModuleTrial::new(&args.module, pool.as_deref())
+    let mut trial = ModuleTrial::new(&args.module, pool.as_deref())
         .map_err(|error| Failure::input(format!("{error:#}")))?;
+    if trial.needs_hub_urls() && !args.join {
+        let urls = own_urls(&args.hub).await;
+        trial.hub_urls = Some(urls.map_err(|failure| {
+            failure.about("the pool has no hub_url, so the hub is asked for its address")
+        })?);
+    }
     let cancel = parent::shutdown_token()?;
     let report = if args.join {
         join::run_with_hub(&trial, &args.hub.api()?, cancel).await?
@@ -55,6 +62,14 @@ pub async fn run(args: &TestArgs) -> anyhow::Result<Exit> {
         None => table(&report, args.apply || args.join),
     })?;
     Ok(if report.checks.iter().all(|check| check.passed) { Exit::Done } else { Exit::No })
+}
+
+/// Returns the URLs that the hub gives to new members.
+async fn own_urls(hub: &HubArgs) -> Result<String, Failure> {
+    let set = hub.api()?.call(&routes::REPLICA_SET).ask().await?;
+    let urls: Vec<String> =
+        set.replicas.iter().map(|replica| format!("https://{}", replica.agents)).collect();
+    Ok(urls.join(","))
 }
 
 fn table(report: &TrialReport, is_applied: bool) -> String {
