@@ -1,5 +1,6 @@
 //! The agent ports of the hub: those of `--hub` or of the join, and those that the hub has announced since.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -40,6 +41,18 @@ impl HubAddresses {
         all
     }
 
+    /// Returns the hinted addresses, and then the known ones, beginning after the replica that gave the hint. Behind NAT no hinted
+    /// address answers, so the agent finds the leader only by going round.
+    pub(crate) fn after_hint(&self, mut hint: Vec<String>, from: &str) -> Vec<String> {
+        let mut known = self.all();
+        let asked = known.iter().position(|address| address == from);
+        known.rotate_left(asked.map_or(0, |position| position + 1));
+        hint.extend(known);
+        let mut seen = BTreeSet::new();
+        hint.retain(|address| seen.insert(address.clone()));
+        hint
+    }
+
     /// Takes an announcement, and stores it for the next start.
     pub(crate) fn learn(&self, addresses: Vec<String>) {
         if *self.announced.lock() == addresses {
@@ -50,5 +63,18 @@ impl HubAddresses {
             tracing::warn!(%error, "the hub's addresses are not stored; a restart may need --hub");
         }
         *self.announced.lock() = addresses;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hint_is_followed_by_the_replicas_that_were_not_asked_yet() {
+        let folder = tempfile::tempdir().unwrap();
+        let addresses = HubAddresses::open(["a", "b", "c"].map(String::from).into(), folder.path());
+        assert_eq!(addresses.after_hint(vec!["private".into()], "b"), ["private", "c", "a", "b"]);
+        assert_eq!(addresses.after_hint(vec!["b".into()], "c"), ["b", "a", "c"]);
     }
 }

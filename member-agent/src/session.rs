@@ -11,7 +11,7 @@
 //! Only logs wait for a slow hub. When the control queue is full, the session is dropped and a new one resends
 //! everything.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -112,20 +112,12 @@ impl Sessions {
                 backoff.reset();
             }
             match end {
-                SessionEnd::Hint(hint) => next = self.with_known(hint),
+                SessionEnd::Hint(hint) => next = self.addresses.after_hint(hint, &address),
                 SessionEnd::Refused(reason) => troubles.tell(&address, reason),
                 SessionEnd::Lost => drop(troubles.0.remove(&address)),
             }
             tokio::time::sleep(backoff.next()).await;
         }
-    }
-
-    /// The hinted addresses first, the known ones after them.
-    fn with_known(&self, mut hint: Vec<String>) -> Vec<String> {
-        hint.extend(self.addresses.all());
-        let mut seen = BTreeSet::new();
-        hint.retain(|address| seen.insert(address.clone()));
-        hint
     }
 
     fn replica(&self, address: &str) -> Replica {
