@@ -156,6 +156,8 @@ pub fn shim(args: &ShimArgs) -> ExitCode {
         return muster_member_agent::shim::contain(order);
     }
     if let Some(role) = &args.slurm {
+        // A keeper runs its pods' probes, whose client would panic without a provider.
+        let _is_first = rustls::crypto::aws_lc_rs::default_provider().install_default();
         return muster_member_agent::backend::slurm::run_on_node(role, &args.dir);
     }
     let part = if args.enter { muster_member_agent::shim::enter } else { muster_member_agent::shim::run };

@@ -84,8 +84,6 @@ impl Target {
 
 /// A redirect passes and is not followed. Certificates are not verified, as by a kubelet.
 async fn get(url: &str, headers: &[Header]) -> Result<()> {
-    // The keeper on a Slurm node starts without TLS, and the client would panic.
-    let _has_one = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let builder = reqwest::Client::builder().no_proxy().redirect(reqwest::redirect::Policy::none());
     let builder = builder
         .resolve_to_addrs("localhost", &loopback(0))
