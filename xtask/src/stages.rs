@@ -28,7 +28,7 @@ pub struct Stage {
 /// The budget of the run of CI.
 pub const CI_MINUTES: u64 = 35;
 /// The budget of a run with `--full`.
-pub const FULL_MINUTES: u64 = 145;
+pub const FULL_MINUTES: u64 = 185;
 /// The stage that all runs need.
 pub const BUILD: &str = "build";
 /// The stages of `--quick`.

@@ -191,7 +191,7 @@ fn pods_without_pull_secrets_get_those_of_their_account() {
         let mut object = job(false);
         object["spec"]["template"]["spec"][field] = value;
         let put = hub.create(kind("Job"), object).unwrap();
-        let body = muster_kubeapi::kinds::render::tree(&put.document.body);
+        let body = muster_kubeapi::kinds::render::tree(&put.document.body_text("a", &UID.to_string()));
         assert_eq!(body["spec"]["template"]["spec"]["imagePullSecrets"], expected, "{field}");
     }
 }

@@ -17,6 +17,7 @@ use muster_quota::{Choice, Pods, ResourceQuotas, Usage};
 use crate::known::member::{Member, takes_jobs};
 use crate::known::view::View;
 use crate::offer::feasible::{Offer, could_hold, offers, room};
+use crate::offer::kind::kind_of;
 use crate::offer::resolve::resolve;
 use crate::packing::fit::fit;
 use crate::packing::typical::Typical;
@@ -154,7 +155,7 @@ impl Packing<'_> {
 
     /// Returns the lesson, if any, that speaks against a member for these jobs.
     fn objection(&self, class: &Class) -> Option<Arc<str>> {
-        if let Some(reason) = self.lessons.objection(misfits::kind_of(&class.namespace, &class.spec)) {
+        if let Some(reason) = self.lessons.objection(kind_of(&class.namespace, &class.spec)) {
             return Some(Arc::clone(reason));
         }
         self.lessons.abilities.as_ref()?;

@@ -1,5 +1,6 @@
 //! Discovers the member's location and capacity before the agent starts.
 
+use muster_model::node_keys::{AMD64, ARCH, ARM64};
 use muster_model::{
     Added, Capabilities, Capability, CapacityChange, ClusterSpec, FileSupport, Incarnation, MemberName,
 };
@@ -47,18 +48,22 @@ pub(super) async fn found(
     let data_refusal = opened.data_refusal().unwrap_or_default().into();
     let file_support = file_support(opened, data, config);
     // A simulated member reports nothing, so that the backend in its Cluster counts.
-    let own = with_processor(opened.backend().capabilities());
+    let own = with_processor(opened.backend().capabilities(), config);
     let capabilities = Added(own.with(Capability::CleanUp, own != Capabilities::default()));
     Ok((CapacityChange { data_refusal, file_support, capabilities, ..known }, gpus))
 }
 
-/// Outside a cluster, this executable starts every pod, so all Nodes have its processor.
-fn with_processor(own: Capabilities) -> Capabilities {
+/// Outside a cluster, this executable starts every pod, so all Nodes have its processor. The entry may name another.
+fn with_processor(own: Capabilities, config: &AgentConfig) -> Capabilities {
     if !own.has(Capability::Programs) || own.has(Capability::AllPodFields) {
         return own;
     }
-    own.with(Capability::Amd64, cfg!(target_arch = "x86_64"))
-        .with(Capability::Arm64, cfg!(target_arch = "aarch64"))
+    let declared = config.entry.as_ref().and_then(|entry| entry.spec.labels.get(ARCH));
+    match declared.map_or(std::env::consts::ARCH, |name| name) {
+        AMD64 | "x86_64" => own.with(Capability::Amd64, true),
+        ARM64 | "aarch64" => own.with(Capability::Arm64, true),
+        _ => own,
+    }
 }
 
 fn file_support(opened: &Opened, data: &DataFolder, config: &AgentConfig) -> FileSupport {

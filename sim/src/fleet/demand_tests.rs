@@ -108,7 +108,7 @@ fn run_as_non_root_excludes_a_member_that_would_run_it_as_root() {
         assert_eq!([fleet.place("restricted"), fleet.place("overruled")], ["", MEMBER]);
         expect![[r#"
             no cluster can ever take it as it is; m: may run commands as root, and the job has runAsNonRoot
-            m: run a current agent without root, or with uidRange
+            m: run a current agent without root, or with images or uidRange
         "#]]
         .assert_eq(&fleet.reason("restricted"));
         fleet.report_machine(MEMBER, 2, &[remedy]);

@@ -176,7 +176,7 @@ fn a_pool_names_its_misfits_and_still_buys_for_other_jobs() {
     cloud.fleet.apply([big_job("alike", 600)]);
     cloud.pass(100);
     assert_eq!(cloud.bought, 1);
-    expect![[""]].assert_eq(&cloud.why());
+    expect!["its members do not run the jobs that wait; MEMBER: 600 GiB on one Node needed; the largest Node with A100 has 512 GiB"].assert_eq(&cloud.why());
 
     cloud.fleet.apply([big_job("small", 100)]);
     cloud.pass(20);
@@ -195,7 +195,7 @@ fn a_pool_plans_with_the_capabilities_of_its_last_member() {
     cloud.fleet.apply([big_job("entrypoint", 100)]);
     cloud.pass(100);
     assert_eq!(cloud.bought, 1);
-    expect![[""]].assert_eq(&cloud.why());
+    expect!["its members do not run the jobs that wait; the last member: runs processes, not containers, and spec.template.spec.containers[0].command is missing, so the image's entrypoint is needed"].assert_eq(&cloud.why());
 }
 
 #[test]

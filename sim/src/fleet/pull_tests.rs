@@ -83,7 +83,9 @@ fn a_job_without_its_image_gives_way_even_to_a_lower_priority() {
 #[test]
 fn a_sweep_without_its_image_gives_way_too() {
     let mut fleet = one_node();
-    fleet.apply([mistyped(job("sweep", "a", 16, 1, 0))]);
+    let mut sweep = mistyped(job("sweep", "a", 8, 1, 0));
+    sweep["spec"]["completions"] = json!(16);
+    fleet.apply([sweep]);
     fleet.pull_for(5);
     fleet.apply([job("other", "a", 1, 8, 0)]);
     fleet.pull_for(30);

@@ -3,7 +3,7 @@
 use muster_model::{BurstPool, Intent, IntentPhase, Key, MicroUsd, TimeMs, mutant};
 use muster_placement::{PoolDemand, View, pool_demand, pool_price};
 
-use super::outlook::{judge, refusal};
+use super::outlook::{judge, objection, refusal};
 use super::{Look, PoolOutlook, Verdict, host, not_wanted};
 
 /// Only one pool at a time asks for a job: the one that has begun, or else the first by [`turn`].
@@ -65,7 +65,7 @@ fn outlook_alone(look: &Look<'_>, view: &View) -> PoolOutlook {
         _ => Some(not_wanted(format!("it waits for the autoscaler; Nodes on order: {coming}"), None)),
     };
     let total = price_of(demand.nodes, hourly.as_ref().ok());
-    let verdict = refused.unwrap_or_else(|| judge(pool, &demand, total));
+    let verdict = objection(pool, &demand).or(refused).unwrap_or_else(|| judge(pool, &demand, total));
     PoolOutlook { hourly, demand, verdict }
 }
 

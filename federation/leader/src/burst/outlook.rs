@@ -13,8 +13,20 @@ pub(super) fn outlook(look: &Look<'_>, view: &View) -> PoolOutlook {
     let hourly = pool_price(view, &pool.spec);
     let refused =
         refusal(object, pool, &hourly, now, config).or_else(|| host::host_refusal(&pool.spec, state));
-    let verdict = refused.unwrap_or_else(|| judge(pool, &demand, hourly.clone().unwrap_or_default()));
+    let verdict = objection(pool, &demand)
+        .or(refused)
+        .unwrap_or_else(|| judge(pool, &demand, hourly.clone().unwrap_or_default()));
     PoolOutlook { hourly, demand, verdict }
+}
+
+/// Returns the lesson that leaves the pool without demand. It outlasts a back-off, so it is the better explanation.
+pub(super) fn objection(pool: &BurstPool, demand: &PoolDemand) -> Option<Verdict> {
+    let whole = pool.active().filter(|intent| !intent.is_damaged()).count();
+    if demand.jobs > 0 || whole < pool.spec.min as usize || pool.is_paused() {
+        return None;
+    }
+    let reason = format!("its members do not run the jobs that wait; {}", demand.objection.as_ref()?);
+    Some(not_wanted(reason, Some("change the jobs or the pool, or try again with `muster burst resume`")))
 }
 
 /// Returns the reason, if any, why the pool cannot grow regardless of demand.
@@ -61,7 +73,8 @@ pub(super) fn refusal(
         return Some(not_wanted(reason, Some("raise spec.max, or wait until a member is gone")));
     }
     let wait = backoff(status.failures, config);
-    if status.failures > 0 && now.since(status.failed_at) < wait {
+    let was_resumed = status.lessons.since > status.failed_at;
+    if status.failures > 0 && !was_resumed && now.since(status.failed_at) < wait {
         let reason = format!(
             "the last {} came to nothing; the next try is {} s after that",
             status.failures,
@@ -82,13 +95,6 @@ pub(super) fn judge(pool: &BurstPool, demand: &PoolDemand, hourly: MicroUsd) -> 
     let first =
         demand.first.as_ref().map(|key| format!("{}/{}", key.namespace, key.name)).unwrap_or_default();
     let (jobs, worth) = (demand.jobs, demand.wait_cost_per_hour);
-    if let (0, Some(objection)) = (jobs, &demand.objection) {
-        let reason = format!("its members do not run the jobs that wait; {objection}");
-        return not_wanted(
-            reason,
-            Some("change the jobs or the pool, or try again with `muster burst resume`"),
-        );
-    }
     if jobs == 0 {
         return not_wanted("no job waits that would fit a member and finds no place", None);
     }

@@ -1,14 +1,14 @@
 //! Finds the jobs that a member of a pool was bought for, and does not run (decision 0140).
 
-use muster_model::{DurationMs, JobSpec, Key, MemberName, Misfit, Object, TimeMs, level};
+use muster_model::{DurationMs, Key, MemberName, Misfit, Object, TimeMs};
 
 use crate::known::member::takes_jobs;
 use crate::known::running::touches;
 use crate::known::stuck::{failed_start, since};
 use crate::known::view::View;
 use crate::offer::feasible::could_hold;
+use crate::offer::kind::kind_of;
 use crate::offer::resolve::resolve;
-use crate::queue::position::ClassId;
 
 /// The time for which a rented member may fail to start a job.
 const START_LIMIT: DurationMs = DurationMs::from_secs(300);
@@ -61,15 +61,4 @@ pub fn unstarted_misfits(
     let holders = running.keys_on(host.unwrap_or(name)).filter_map(|key| Some(&**running.object(key)?));
     let all: Option<Vec<Misfit>> = holders.filter(is_there).map(misfit).collect();
     all.unwrap_or_default()
-}
-
-/// Hashes the requirements of a job. Jobs that differ only in their files, commands or progress get the same hash.
-pub(super) fn kind_of(namespace: &str, spec: &JobSpec) -> u128 {
-    let constraints = &spec.constraints;
-    let together = |count: u32| if constraints.independent { 1 } else { count };
-    let pods: Vec<_> = spec.pod_sets.iter().map(|set| (set.request, together(set.count))).collect();
-    let nodes = (&spec.gpu_model, &spec.tolerations, &spec.node_selector, &constraints.affinities);
-    let features = (&constraints.image, &constraints.demands, level::agent_level_of(spec));
-    let volumes = (&constraints.needs_kubernetes, &constraints.needs_mounts, &constraints.volume_claims);
-    ClassId::of(&(namespace, pods, &spec.placement, nodes, features, volumes)).0
 }

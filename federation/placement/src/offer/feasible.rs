@@ -47,7 +47,7 @@ pub struct Offer {
 type Filter = fn(&Demand, &Member) -> Result<(), Rejected>;
 
 /// Filters that waiting does not change, except for a member that has yet to join.
-const FILTERS: [Filter; 15] = [
+const FILTERS: [Filter; 16] = [
     is_wanted,
     has_joined,
     may_use_namespace,
@@ -63,6 +63,7 @@ const FILTERS: [Filter; 15] = [
     can_fence,
     has_recent_agent,
     supports_files,
+    is_no_misfit,
 ];
 
 /// The ways to run a job at a member, whether it has room now or not.
@@ -268,6 +269,11 @@ fn honours_non_root(demand: &Demand, member: &Member) -> Result<(), Rejected> {
     let is_honoured =
         is_in_container || cluster.has(Capability::AllPodFields) || cluster.has(Capability::NonRoot);
     if is_honoured || !cluster.has(Capability::Programs) { Ok(()) } else { Err(Rejected::RunsAsRoot) }
+}
+
+/// A job that cannot start would otherwise occupy each member that its pool buys for other jobs.
+fn is_no_misfit(demand: &Demand, member: &Member) -> Result<(), Rejected> {
+    if demand.barred.iter().any(|name| *name == member.name()) { Err(Rejected::Misfit) } else { Ok(()) }
 }
 
 fn has_volumes(demand: &Demand, member: &Member) -> Result<(), Rejected> {

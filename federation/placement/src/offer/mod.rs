@@ -8,6 +8,7 @@ pub mod deadline;
 mod devices;
 pub mod feasible;
 pub mod health;
+pub mod kind;
 pub mod node_subsets;
 pub mod resolve;
 pub mod score;

@@ -7,6 +7,7 @@ use muster_model::{JobSpec, PartitionPolicy};
 use super::ahead::look_ahead;
 use super::devices::check_claims;
 use super::feasible::{could_ever_take, is_suitable, lowest_prices};
+use super::kind::kind_of;
 use crate::known::view::View;
 use crate::reason::rejected::Rejected;
 use crate::request::demand::Demand;
@@ -26,6 +27,12 @@ pub fn resolve(view: &View, namespace: &str, spec: &Arc<JobSpec>) -> Result<Dema
 /// the job would otherwise wait forever.
 pub fn resolve_running(view: &View, namespace: &str, spec: &Arc<JobSpec>) -> Result<Demand, Rejected> {
     let mut demand = Demand::new(view, namespace, spec)?;
+    for (members, lessons) in view.objecting_pools() {
+        let kind = kind_of(namespace, spec);
+        if lessons.misfits.iter().any(|misfit| misfit.kind == kind) {
+            demand.barred.extend_from_slice(members);
+        }
+    }
     avoid_arm(view, &mut demand);
     demand.ahead = look_ahead(view, &demand).map(Arc::new);
     if demand.is_paced() {

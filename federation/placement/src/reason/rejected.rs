@@ -93,6 +93,8 @@ pub enum Rejected {
     Architecture(Requirement),
     /// The job names an image and no processor, and the suitable Nodes are arm64.
     AvoidsArm,
+    /// A member of the same pool did not run such a job.
+    Misfit,
     /// The job's image could not be pulled, so other jobs get its place for a while.
     GivesWay {
         /// The member's message.
@@ -334,6 +336,7 @@ impl Rejected {
             | Rejected::NoTopology(_)
             | Rejected::Architecture(_)
             | Rejected::AvoidsArm
+            | Rejected::Misfit
             | Rejected::VolumeElsewhere { .. }
             | Rejected::Taint(_)
             | Rejected::NodeTaint(_) => 6,

@@ -39,6 +39,8 @@ pub struct Demand {
     pub unfenced: bool,
     /// Whether the job keeps off arm64, because its image may not run there and other Nodes could take it.
     pub avoids_arm: bool,
+    /// The members of the pools to which the job is a misfit.
+    pub barred: Vec<MemberName>,
     /// The run time that checkpoints hold, if the job has a deadline and has run before.
     pub saved_work: Option<DurationMs>,
     /// The size of the changed files in the job's last checkpoint, if the hub has measured one.
@@ -93,6 +95,7 @@ impl Demand {
             wait_cost_per_hour,
             unfenced: false,
             avoids_arm: false,
+            barred: Vec::new(),
             saved_work: None,
             changed_checkpoint_bytes: None,
             hourly: LowestPrices::default(),

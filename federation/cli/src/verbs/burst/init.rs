@@ -38,7 +38,7 @@ pub(super) struct InitArgs {
     #[arg(long)]
     project: Option<String>,
     /// The hub's port for agents as the machines reach it [default: the replicas' own addresses]
-    #[arg(long, value_name = "URL")]
+    #[arg(long, value_name = "URL", value_parser = urls)]
     hub_url: Option<String>,
 }
 
@@ -229,6 +229,15 @@ impl InitArgs {
             "spec": {"compute": [price]},
         })
     }
+}
+
+fn urls(text: &str) -> Result<String, &'static str> {
+    let is_url =
+        |one: &str| reqwest::Url::parse(one).is_ok_and(|url| url.scheme() == "https" && url.path() == "/");
+    text.split(',')
+        .all(is_url)
+        .then(|| text.to_owned())
+        .ok_or("write https://HOST:PORT, or several with commas")
 }
 
 fn place(text: &str) -> Result<String, &'static str> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use muster_model::{
     AttemptState, BurstPoolSpec, CheckpointRecord, Cluster, DurationMs, JobPhase, Key, Location, MemberName,
-    Notice, Object, PriceClass, TimeMs, Uid,
+    Notice, Object, PoolLessons, PriceClass, TimeMs, Uid,
 };
 
 use super::View;
@@ -28,6 +28,8 @@ pub(super) struct Spot {
     pools: BTreeMap<Key, Member>,
     /// The pools of autoscalers, each with all Nodes that it may have.
     autoscaled: BTreeMap<Key, BurstPoolSpec>,
+    /// The members and the lessons of each pool that has misfits.
+    objecting: BTreeMap<Key, (Vec<MemberName>, Arc<PoolLessons>)>,
 }
 
 impl View {
@@ -105,7 +107,25 @@ impl View {
         self.spot.autoscaled.iter()
     }
 
+    /// Returns the members and the lessons of each pool that has misfits.
+    pub(crate) fn objecting_pools(&self) -> impl Iterator<Item = &(Vec<MemberName>, Arc<PoolLessons>)> {
+        self.spot.objecting.values()
+    }
+
+    fn set_objections(&mut self, key: &Key, object: Option<&Arc<Object>>) {
+        if self.spot.objecting.remove(key).is_some() {
+            self.retry();
+        }
+        let Some(pool) = object.and_then(|object| object.burst_pool()) else { return };
+        if !pool.status.lessons.misfits.is_empty() {
+            let members = pool.active().map(|intent| intent.member.clone()).collect();
+            self.spot.objecting.insert(key.clone(), (members, Arc::clone(&pool.status.lessons)));
+            self.reservations.touch_all();
+        }
+    }
+
     pub(super) fn set_pool(&mut self, key: &Key, object: Option<&Arc<Object>>) {
+        self.set_objections(key, object);
         let pool = object.and_then(|object| object.burst_pool());
         let whole =
             pool.filter(|pool| pool.spec.is_autoscaled()).map(|pool| pool.spec.with_nodes(pool.spec.max));

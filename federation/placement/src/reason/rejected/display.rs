@@ -43,6 +43,7 @@ impl fmt::Display for Rejected {
             Rejected::RunsAsRoot => f.write_str("may run commands as root, and the job has runAsNonRoot"),
             Rejected::NoTopology(label) => write!(f, "cannot keep the pods within one {label}"),
             Rejected::Architecture(rule) => write!(f, "no Node of it is known to match {rule}"),
+            Rejected::Misfit => f.write_str("a member of its pool did not run such a job"),
             Rejected::AvoidsArm => f.write_str("is arm64, and the job's image may exist only for amd64"),
             Rejected::GivesWay { cause, until } => write!(f, "it gives way to others until {until}: {cause}"),
             Rejected::NoPartition(namespace) => write!(f, "no Slurm partition takes this job of {namespace}"),

@@ -86,6 +86,11 @@ fn rules_are_read_in_order() {
                                 ),
                             },
                         ),
+                        demands: Added(
+                            Demands {
+                                prefers_amd64: true,
+                            },
+                        ),
                     },"#]],
     );
     check(
@@ -121,6 +126,11 @@ fn rules_are_read_in_order() {
                                 ),
                             },
                         ),
+                        demands: Added(
+                            Demands {
+                                prefers_amd64: true,
+                            },
+                        ),
                     },"#]],
     );
     check(
@@ -139,6 +149,11 @@ fn rules_are_read_in_order() {
                                         2172744943,
                                     ),
                                 ),
+                            },
+                        ),
+                        demands: Added(
+                            Demands {
+                                prefers_amd64: true,
                             },
                         ),
                     },"#]],

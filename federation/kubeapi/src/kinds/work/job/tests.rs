@@ -127,6 +127,11 @@ fn a_gpu_job_is_read() {
                                 ),
                             },
                         ),
+                        demands: Added(
+                            Demands {
+                                prefers_amd64: true,
+                            },
+                        ),
                     },
                 },
             )
@@ -175,6 +180,11 @@ fn a_job_without_parallelism_of_its_own_is_one_pod() {
                                         2172744943,
                                     ),
                                 ),
+                            },
+                        ),
+                        demands: Added(
+                            Demands {
+                                prefers_amd64: true,
                             },
                         ),
                     },
