@@ -1,5 +1,7 @@
 """Runs the modules with the real Terraform, providers and CLIs against emulators. Start it with `terraform/test/run clouds`."""
 
+import base64
+import gzip
 import json
 import os
 import shutil
@@ -15,6 +17,8 @@ from emulators import Aws, Google
 
 MODULES = Path(__file__).resolve().parent.parent / "modules"
 INTENT = "0123456789abcdef"
+# `muster burst test` accepts an address in the default network without calling it.
+HUB_URLS = {"aws-spot": "https://172.31.0.9:7451", "gcp-spot": "https://10.128.0.9:7451"}
 HAS_BETA = Path(os.environ["MUSTER_TERRAFORM_PROVIDERS"], "registry.terraform.io/hashicorp/google-beta").exists()
 HOME = Path(tempfile.mkdtemp())
 aws, google = Aws(), Google()
@@ -39,6 +43,8 @@ os.environ.update(
 
 def example(module, **variables):
     pool = yaml.safe_load((MODULES / module / "pool.yaml").read_text())
+    if module in HUB_URLS:
+        pool["spec"]["variables"]["hub_url"] = HUB_URLS[module]
     pool["spec"]["variables"].update(variables)
     return pool
 
@@ -49,12 +55,12 @@ def muster(*words, pool=None):
     return subprocess.run(["muster", *words, *(["-f", file] if pool else [])], capture_output=True, text=True, check=False)
 
 
-def script(module, verb):
+def script(module, *words):
     """Runs member.sh as the hub 1 does for the intent INTENT of its pool `p`."""
     place = {"BURST_REGION": "us-east-1", "BURST_ZONE": "us-central1-a", "BURST_VAR_project": "my-project"}
     cluster = {"BURST_VAR_cluster_name": "training", "BURST_VAR_cluster_location": "us-central1"}
     env = os.environ | place | cluster | {"BURST_HUB": "1", "BURST_POOL": "p", "BURST_INTENT": INTENT}
-    return subprocess.run(["sh", MODULES / module / "member.sh", verb], env=env, capture_output=True, text=True, check=False)
+    return subprocess.run(["sh", MODULES / module / "member.sh", *words], env=env, capture_output=True, text=True, check=False)
 
 
 def wait_for(condition):
@@ -68,6 +74,22 @@ def wait_for(condition):
 class Cloud(unittest.TestCase):
     def tearDown(self):
         aws.refuse = google.refuse = lambda _: None
+
+    def assert_user_data(self, scripts):
+        """EC2 takes 16 KB, and a pool's labels and URLs need room."""
+        self.assertEqual(len(scripts), 3)
+        for text in scripts:
+            self.assertLess(len(text.encode()), 12_000)
+            self.assertIn(b"install_muster()", gzip.decompress(base64.b64decode(max(text.splitlines(), key=len))))
+
+    def first_pool(self, cloud, regions, *flags):
+        """Returns the pool of `muster burst init` for the first region. The second has no such GPUs."""
+        words = ["burst", "init", cloud, "--gpus", "A100:8", "--hub-url", HUB_URLS[f"{cloud}-spot"], *flags]
+        printed, refused = (muster(*words, "--region", region) for region in regions)
+        self.assertEqual(printed.returncode, 0, printed.stderr)
+        self.assertNotEqual(refused.returncode, 0)
+        self.assertIn(regions[1], refused.stderr)
+        return next(one for one in yaml.safe_load_all(printed.stdout) if one["kind"] == "BurstPool")
 
     def failures(self, pool):
         """Returns the failed checks of `muster burst test --apply`."""
@@ -101,7 +123,9 @@ class Amazon(Cloud):
         other = self.ec2.run_instances(ImageId=self.image, MinCount=1, MaxCount=1, TagSpecifications=tagged)["Instances"][0]["InstanceId"]
         self.addCleanup(self.ec2.terminate_instances, InstanceIds=[other])
         aws.actions.clear()
+        aws.user_data.clear()
         self.assertEqual(self.failures(self.spot()), "")
+        self.assert_user_data(aws.user_data)
         self.assert_allowed("aws-spot")
         self.assertEqual(self.running(), [other])
 
@@ -115,6 +139,12 @@ class Amazon(Cloud):
         self.ec2.stop_instances(InstanceIds=[made["p-01234567-control"]["InstanceId"]])
         states = ["agent terminated", "p-01234567-0 terminated", "p-01234567-1 running"]
         self.assertCountEqual(script("aws-spot", "list").stdout.splitlines(), [INTENT] + [f"{INTENT} {one}" for one in states])
+        aws.actions.clear()
+        aws.refuse = lambda call: "Latest" in call and "UnsupportedOperation"
+        self.assertRegex(script("aws-spot", "console").stdout, "p-01234567-1: .*Linux version")
+        self.assert_allowed("aws-spot")
+        aws.refuse = lambda call: call["Action"] == "GetConsoleOutput" and "UnauthorizedOperation"
+        self.assertRegex(script("aws-spot", "console").stdout, "p-01234567-1: .*UnauthorizedOperation")
         aws.refuse = lambda call: call["Action"] == "DescribeInstances" and "UnauthorizedOperation"
         self.assertNotEqual(script("aws-spot", "list").returncode, 0)
         aws.refuse = lambda _: None
@@ -123,7 +153,9 @@ class Amazon(Cloud):
         self.assertNotIn(INTENT, script("aws-spot", "list").stdout.splitlines())
 
     def test_default_subnet_needs_a_route(self):
-        pool = example("aws-spot", image=self.image)
+        pool = self.first_pool("aws", ["us-east-1", "us-west-1"])
+        # moto has no Deep Learning AMI.
+        pool["spec"]["variables"]["image"] = self.image
         # Unlike EC2's default VPC, moto's has no internet gateway.
         self.assertRegex(self.failures(pool), "^plan: .*has no route")
         vpc = self.ec2.describe_subnets(SubnetIds=[self.subnet])["Subnets"][0]["VpcId"]
@@ -189,7 +221,22 @@ class GoogleCloud(Cloud):
         self.assertEqual(google.resources, {})
 
     def test_spot_keeps_the_contract(self):
-        self.assertEqual(self.failures(example("gcp-spot")), "")
+        google.created.clear()
+        pool = self.first_pool("gcp", ["us-central1", "europe-north1"], "--project", "my-project", "--nodes", "2")
+        self.assertEqual(self.failures(pool), "")
+        self.assert_user_data([one["metadata"]["items"][0]["value"] for one in google.created if "metadata" in one])
+
+    def test_default_network_needs_a_route(self):
+        self.addCleanup(setattr, google, "routes", google.routes)
+        google.routes = ["10.128.0.0/20"]
+        google.created.clear()
+        self.assertRegex(self.failures(example("gcp-spot")), "^create: .*has no route")
+        self.assertEqual([one for one in google.created if "machineType" in one], [])
+        google.refuse = lambda request: request.path.endswith("/routes") and (403, "not in the role")
+        self.assertEqual(script("gcp-spot", "route", "default").returncode, 0)
+
+    def test_url_without_its_hash(self):
+        self.assertRegex(self.failures(example("gcp-spot", muster_url="https://example.com/muster")), "^plan: .*Set both")
 
     def test_spot_with_a_named_subnetwork_and_image_looks_up_no_defaults(self):
         google.refuse = lambda request: (request.path.endswith("/subnetworks") or "/family/" in request.path) and (403, "not in the role")
@@ -239,6 +286,10 @@ class GoogleCloud(Cloud):
             google.resources[path] = {"name": name, "selfLink": google.url + path, "zone": google.url + zone, "labels": labels, "status": status}
         states = ["agent RUNNING", "p-01234567-0 terminated", "p-01234567-1 SUSPENDED"]
         self.assertCountEqual(script("gcp-spot", "list").stdout.splitlines(), [INTENT] + [f"{INTENT} {one}" for one in states])
+        last = f"p-01234567-control: muster-machine: error: on muster-1-{INTENT}-control"
+        self.assertEqual(script("gcp-spot", "console").stdout.splitlines()[-1], last)
+        google.refuse = lambda request: request.path.endswith("/serialPort") and (403, "not in the role")
+        self.assertRegex(script("gcp-spot", "console").stdout, "p-01234567-0: .*not in the role")
         self.assertEqual(script("gcp-spot", "destroy").returncode, 0)
 
     def test_refused_listing_fails_the_script(self):

@@ -1,5 +1,6 @@
 """Cloud APIs on loopback: moto for AWS, and a small store of resources for Google Cloud."""
 
+import base64
 import email
 import io
 import json
@@ -30,6 +31,7 @@ class Aws:
     def __init__(self):
         self.moto = DomainDispatcherApplication(create_backend_app)
         self.actions = set()
+        self.user_data = []
         self.refuse = lambda parameters: None
         self.url = serve(self)
 
@@ -52,6 +54,8 @@ class Aws:
         if "/ec2/" in environ.get("HTTP_AUTHORIZATION", ""):
             parameters = {name: values[0] for name, values in parse_qs(body.decode()).items()}
             self.actions.add("ec2:" + parameters["Action"])
+            if "UserData" in parameters:
+                self.user_data.append(base64.b64decode(parameters["UserData"]).decode())
             if code := self.refuse(parameters) or self.refuse_as_ec2(parameters):
                 error = f"<Response><Errors><Error><Code>{code}</Code><Message>refused</Message></Error></Errors></Response>"
                 return Response(error, 400)(environ, start)
@@ -61,11 +65,12 @@ class Aws:
 class Google:
     """Stores what is posted and returns it. It validates nothing. `refuse(request)` may return a status and a message."""
 
-    GPUS = [{"guestAcceleratorCount": 8, "guestAcceleratorType": "nvidia-tesla-a100"}]
+    GPUS = ({"guestAcceleratorCount": 8, "guestAcceleratorType": "nvidia-tesla-a100"},)
 
     def __init__(self):
         self.resources = {}
         self.created = []
+        self.routes = ["0.0.0.0/0"]
         self.refuse = lambda request: None
         self.url = serve(Request.application(self.respond))
 
@@ -101,12 +106,18 @@ class Google:
             return self.create(path, json.loads(request.get_data()), done)
         if request.method == "DELETE":
             return (200, done) if self.resources.pop(path, None) else (404, None)
+        if kind == "aggregated":
+            return 200, {"items": {"zones/us-central1-a": {name: [{"name": "a2-highgpu-8g", "zone": "us-central1-a"}]}}}
         if name == "machineTypes":
             return 200, {"items": [{"name": "a2-highgpu-8g", "accelerators": self.GPUS}] if kind == "us-central1-a" else []}
-        if name in ("instances", "firewalls", "nodePools", "instanceGroupManagers"):
+        if name in ("instances", "firewalls", "routers", "nodePools", "instanceGroupManagers"):
             found = [one for at, one in self.resources.items() if at.startswith(path + "/")]
             return 200, {"nodePools" if name == "nodePools" else "items": found}
         network = self.url + "/compute/v1/projects/my-project/global/networks/default"
+        if name == "routes":
+            return 200, {"items": [{"name": "route", "network": network, "destRange": one} for one in self.routes]}
+        if name == "serialPort":
+            return 200, {"contents": f"muster-machine: error: on {kind}\r\nlogin:\r\n", "start": "0", "next": "1"}
         if name == "subnetworks":
             return 200, {"items": [{"name": "default", "selfLink": link + "/default", "network": network}]}
         if kind == "family":

@@ -1,16 +1,22 @@
 # Like the spot modules, but each machine is a systemd container on this machine.
 
 variable "downloads" { type = string }
-variable "muster_sha256" { type = string }
+variable "muster_url" { default = null }
+variable "muster_sha256" { default = null }
+variable "hub_url" { default = null }
+
+# Bad input.
+variable "wrong_token" { default = null }
+variable "has_driver" { default = true }
 
 module "machines" {
   source          = "./machines"
   member          = var.member
   members_entry   = var.members_entry
-  join_url        = var.join_url
-  join_token      = var.join_token
+  join_url        = coalesce(var.hub_url, var.join_url)
+  join_token      = coalesce(var.wrong_token, var.join_token, "removal")
   ca_pin          = var.ca_pin
-  muster_url      = "${var.downloads}/muster"
+  muster_url      = var.muster_url
   muster_sha256   = var.muster_sha256
   kubernetes_url  = var.downloads
   location        = var.location
