@@ -134,7 +134,7 @@ class Console(unittest.TestCase):
         (folder / "1").write_text(f"port in use\r\n{error}\r\ncloud-init: {error}\r\n{noise}")
         machines = "".join(f"gpu-{one.name} {one}\n" for one in folder.iterdir())
         output = subprocess.check_output(["sh", MACHINES / "console.sh", "cat $1"], input=machines, text=True)
-        self.assertEqual(output.splitlines()[0], "gpu-0: OK")
+        self.assertEqual(output.splitlines()[:3], ["gpu-0: muster-machine: ready", "gpu-0: OK", "gpu-1: port in use"])
         self.assertEqual(output.splitlines()[-2:], ["gpu-1: port in use", f"gpu-1: {error}"])
 
 

@@ -21,7 +21,7 @@ plain() {
 }
 
 last_lines() {
-    plain "$1" | tail -n 60
+    plain "$1" | awk '!seen[$0]++' | tail -n 60
 }
 
 # A cloud may repeat each line with a prefix, and retries repeat their reasons.
