@@ -68,7 +68,7 @@ pub static STAGES: [Stage; 29] = [
     stage("slurm",      &["models"],              0, 15, "nextest --profile slurm"),
     stage("workbench",  &["bench", "add-ons"],    0, 25, "kube --no-add-ons --clusters 1 -- nextest --profile workbench"),
     stage("production", &["workbench"],           0, 15, "kube --no-add-ons -- nextest --profile production"),
-    stage("features",   &["production"],          0, 10, "kube --no-add-ons --clusters 1 -- nextest --profile features"),
+    stage("features",   &["production"],          0, 15, "kube --no-add-ons --clusters 1 -- nextest --profile features"),
     stage("boot",       &["features"],            0, 25, "terraform/test/run boot"),
     stage("bench",       &["e2e", "kube-1"],       0,  2, "bench all --smoke"),
     stage("scripts",    &[BUILD],                15,  5, "xtask scripts"),

@@ -19,8 +19,8 @@ spec:
   hostPath: {path: $PWD/team-cache}
 END
 
-echo '{name: inside, backend: kubernetes, location: {provider: onprem, region: inside}, priceClass: onPrem,
-       teamCache: {storageClass: shared}}' >inside.yaml
+echo "{name: inside, backend: kubernetes, location: {provider: onprem, region: inside}, priceClass: onPrem,
+       fence: {address: 'muster-fence.muster-system.svc:7460', image: '$IMAGE'}, teamCache: {storageClass: shared}}" >inside.yaml
 muster cluster join inside --kubernetes "$IMAGE" --members-entry inside.yaml | on 1 kubectl apply -f - >/dev/null
 eventually kubectl wait --for condition=Ready cluster/inside
 IMAGE=$BUSYBOX "$CHECKOUT/e2e/tests/it/features/run.sh" kubernetes inside "$@"
