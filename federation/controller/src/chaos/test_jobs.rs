@@ -1,5 +1,6 @@
 //! The probes that submit jobs: `submitWorks` stores a suspended job, and `canary` sees a job run.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use muster_core::State;
@@ -8,7 +9,7 @@ use muster_kubeapi::pod_security::restrict;
 use muster_leader::Reading;
 use muster_model::{
     Answer, Canary, Command, Delete, ImageUse, Key, Kind, Object, Precondition, Principal, Propagation,
-    PutMode, Rejection, Uid, kinds,
+    PutMode, Rejection, Spec, Uid, kinds,
 };
 use serde_json::{Value, json};
 use tokio::time::timeout;
@@ -154,6 +155,10 @@ async fn create(hub: &Hub, key: &Key, uid: Uid, mut job: Value) -> Result<(), St
     let admitted = admit(kind, job, None)
         .map_err(|errors| errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))?;
     let mut put = admitted.put(key.clone(), PutMode::Create { uid }, Principal::new("system:hub"), None);
+    // A canary has runAsNonRoot only to pass Pod Security. It must also probe the members whose agent is root.
+    if let Spec::Job(spec) = &mut put.spec {
+        Arc::make_mut(spec).constraints.demands.non_root = false;
+    }
     downgrade(&mut put, hub.feature_level());
     match hub.propose(Command::Put(Box::new(put))).await.map_err(|error| error.to_string())? {
         Answer::Rejected(rejection) if !matches!(rejection, Rejection::AlreadyExists(_)) => {
