@@ -413,7 +413,7 @@ pub enum BurstCommand {
     Learn {
         /// The pool's key.
         pool: Key,
-        /// All lessons.
+        /// The complete new lessons; a misfit that they omit is forgotten.
         lessons: Arc<PoolLessons>,
     },
     /// Keep the console of a member that did not join.

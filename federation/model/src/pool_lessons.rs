@@ -34,7 +34,7 @@ pub struct MemberAbilities {
 pub struct Misfit {
     /// A hash of the requirements that such jobs share.
     pub kind: u128,
-    /// One such job. The record ends with it, so that a user who has removed the cause needs no administrator.
+    /// The job that the member did not run. The pool forgets the misfit when this job ends, so its user can retry alone.
     pub job: Key,
     /// The uid of that job.
     pub uid: Uid,

@@ -7,7 +7,7 @@ use muster_model::{Added, Creator, Key, Meta, Object, Put, Spec, Status, kinds, 
 use super::Step;
 
 impl Step<'_> {
-    /// Returns the user to whom the runs of a new object are attributed. The hub's own jobs belong to their owner's creator.
+    /// The creator pays for an object's runs. A job that the hub makes, as for a CronJob, inherits the creator of its owner.
     pub(super) fn creator_of(&self, put: &Put) -> Creator {
         if !causes_runs(put) || self.state.feature_level < level::LIVE_COSTS {
             return Creator(None);
