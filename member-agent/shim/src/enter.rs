@@ -208,10 +208,15 @@ fn program_environment(pid: i32) -> io::Result<Vec<(OsString, OsString)>> {
         return Ok(own);
     }
     let children = all_processes().into_iter().filter(|(_, stat)| stat.parent == pid);
-    match children.min_by_key(|(child, stat)| (stat.start_ticks, *child)) {
-        Some((child, _)) => environment_of(child),
-        None => Ok(own),
+    let Some((child, _)) = children.min_by_key(|(child, stat)| (stat.start_ticks, *child)) else {
+        return Ok(own);
+    };
+    let mut env = environment_of(child)?;
+    // A command starts Apptainer again, which needs the site's PATH for its helpers. The prefix passes the program's on.
+    if let Some((name, _)) = env.iter_mut().find(|(name, _)| name == "PATH") {
+        *name = "APPTAINERENV_PATH".into();
     }
+    Ok(env)
 }
 
 /// Reads a process's initial environment. If the process has overwritten it, the result is used as is.
