@@ -2,18 +2,14 @@
 
 #![no_main]
 
-#[allow(dead_code, reason = "only the reader is used")]
-#[path = "../../member-agent/src/data/manifest.rs"]
-mod manifest;
-
 use std::path::{Component, Path};
 
-use manifest::Manifest;
+use muster_files::dataset::Manifest;
 
 libfuzzer_sys::fuzz_target!(|input: &str| {
     let Ok(manifest) = Manifest::read(&format!("muster-dataset 1\n{input}")) else { return };
     assert_eq!(Manifest::read(&manifest.text()).unwrap(), manifest);
-    assert_eq!(manifest.chunks().iter().map(|chunk| chunk.bytes).sum::<u64>(), manifest.bytes());
+    assert_eq!(manifest.places().iter().map(|(place, _)| place.bytes).sum::<u64>(), manifest.bytes());
     for (path, _) in manifest.files() {
         assert!(Path::new(path).components().all(|part| matches!(part, Component::Normal(_))), "{path:?}");
     }

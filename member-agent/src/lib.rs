@@ -56,7 +56,7 @@ mod whole_attempt;
 pub use crate::config::JoinInfo;
 pub use agent::run;
 pub use config::{AgentConfig, BackendSettings, BadFlag, OnShutdown, UnusableFolder};
-pub use data::{DISK_NAME_MAX_BYTES, Manifest, ManifestError};
+pub use data::DISK_NAME_MAX_BYTES;
 pub use faults::{AgentGuard, guard_agent};
 pub use identity::{needs_join, state_folder_id};
 pub use inventory::MemberEntry;

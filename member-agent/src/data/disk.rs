@@ -4,10 +4,9 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::{fs, io};
 
+use muster_files::dataset::hash;
 use muster_model::ContentDigest;
 use muster_shim::identity::boot_id;
-
-use super::manifest::hash;
 
 /// The longest name that the hub takes.
 pub const DISK_NAME_MAX_BYTES: usize = 256;

@@ -3,7 +3,8 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use muster_member_machine::{Fetch, FetchAction, FetchEnd, FetchInput};
+use muster_files::dataset::{Manifest, hash};
+use muster_member_machine::{Chunk, Fetch, FetchAction, FetchEnd, FetchInput};
 use muster_model::{HeldCopy, TransferNews, TransferOrder, TransferProgress, TransferTask};
 use muster_shim::file_tree::{self, blocking};
 use tokio::sync::{Notify, watch};
@@ -12,7 +13,6 @@ use tracing::Instrument;
 use super::cache::Item;
 use super::folder::{DataFolder, DataId};
 use super::incoming::{Incoming, read_chunk};
-use super::manifest::{Manifest, hash};
 use super::partial;
 use super::scan::{held, published, read};
 use super::trees::Trees;
@@ -136,7 +136,8 @@ impl Fetcher {
         let began = tokio::time::Instant::now();
         let now = || u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
         let (held_chunks, stored) = (&hands.incoming.held, hands.incoming.stored_bytes);
-        let mut fetch = Fetch::new(manifest.chunks(), held_chunks, stored, now());
+        let chunks = manifest.places().into_iter().map(|(place, hash)| Chunk { bytes: place.bytes, hash });
+        let mut fetch = Fetch::new(chunks.collect(), held_chunks, stored, now());
         tracing::info!(
             transfer = %self.order.transfer.name,
             source = %self.order.source,

@@ -10,10 +10,10 @@ use std::io::{self, Write};
 use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use muster_files::dataset::{ChunkPlace, Manifest, hash};
 use muster_model::mutant;
 
 use super::folder::{DataFolder, DataId};
-use super::manifest::{ChunkPlace, Manifest, hash};
 
 const FILES: &str = "files";
 const MANIFEST: &str = "manifest";
@@ -174,7 +174,7 @@ fn read_record(record: &File, places: &[(ChunkPlace, [u8; 32])]) -> io::Result<R
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::data::manifest::CHUNK_BYTES;
+    use muster_files::dataset::CHUNK_BYTES;
 
     /// A dataset of five chunks in two files, and where a transfer of it goes.
     fn world() -> (tempfile::TempDir, DataFolder, DataId, Manifest, Vec<Vec<u8>>) {

@@ -7,11 +7,11 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::{fs, io};
 
+use muster_files::dataset::hash;
 use muster_model::{ContentDigest, DataCopy, HeldCopy, Key, kinds, mutant};
 use muster_shim::file_tree;
 
 use super::folder::{DataFolder, DataId};
-use super::manifest::hash;
 
 const HEAD: &str = "muster-tree-copy 1";
 /// Longer files are manifests, and need not be read.

@@ -5,11 +5,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use muster_files::dataset::{Manifest, ManifestError, TEXT_MAX_BYTES, plain_files};
 use muster_model::{ContentDigest, DataCopy, HeldCopy, Key, kinds};
 
 use super::folder::{DataFolder, DataId};
 use super::incoming::{Incoming, keep_manifest};
-use super::manifest::{Manifest, ManifestError, TEXT_MAX_BYTES, plain_files};
 use super::partial::partial_copy;
 use super::receipt::{Receipt, tree_copy};
 

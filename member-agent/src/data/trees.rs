@@ -206,7 +206,8 @@ impl Arrival {
         let staging = self.staging();
         self.set_modes(&staging).map_err(disk)?;
         if self.root != self.digest && !mutant!(relays_are_trusted) {
-            let found = super::manifest::Manifest::of_folder(&staging).map_err(|error| error.to_string())?;
+            let found =
+                muster_files::dataset::Manifest::of_folder(&staging).map_err(|error| error.to_string())?;
             if found.digest() != self.digest {
                 return Err("the source uploaded other content than the dataset's digest names".to_owned());
             }

@@ -7,9 +7,9 @@ use super::tree::Tree;
 const GROUPS: [&str; 6] = ["base", "formats", "rules", "hub", "gateway", "cli"];
 const VERBS: &str = "federation/cli/src/verbs/";
 /// The verbs that run a part of a hub or an agent in their own process: on a replica's folder or backup, as the trial
-/// of a Terraform module, as the examination of a machine, or on a member's folder of a dataset. All others are clients.
-const LOCAL_VERBS: [&str; 6] =
-    ["operate/", "access/user.rs", "access/secrets.rs", "fleet/burst/", "fleet/doctor.rs", "data/dataset.rs"];
+/// of a Terraform module, or as the examination of a machine. All others are clients.
+const LOCAL_VERBS: [&str; 5] =
+    ["operate/", "access/user.rs", "access/secrets.rs", "fleet/burst/", "fleet/doctor.rs"];
 
 pub fn check(tree: &Tree) -> Vec<Problem> {
     let mut problems = Vec::new();

@@ -14,6 +14,7 @@ pub mod checkpoint;
 mod client;
 mod compose;
 mod cut;
+pub mod dataset;
 mod download;
 mod entry;
 mod error;

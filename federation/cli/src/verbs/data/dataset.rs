@@ -10,7 +10,7 @@ use http::Method;
 use muster_api::files::PrefetchRequest;
 use muster_api::routes;
 use muster_files::Content;
-use muster_member_agent::Manifest;
+use muster_files::dataset::Manifest;
 use serde_json::{Value, json};
 
 use super::files::{self, Bar};

@@ -14,15 +14,14 @@ use std::io::{self, Read};
 use std::path::{Component, Path, PathBuf};
 
 use aws_lc_rs::digest::{SHA256, digest};
-use muster_member_machine::Chunk;
 use muster_model::ContentDigest;
 
 /// The first line.
 const HEAD: &str = "muster-dataset 1";
 /// Bytes of a chunk; the last one of a file may be shorter.
-pub(crate) const CHUNK_BYTES: u64 = 1 << 20;
+pub const CHUNK_BYTES: u64 = 1 << 20;
 /// Maximum size of a manifest's text, enough for about 4 TiB of data.
-pub(crate) const TEXT_MAX_BYTES: u64 = 256 << 20;
+pub const TEXT_MAX_BYTES: u64 = 256 << 20;
 
 /// The files, sizes and chunk hashes of a dataset version.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,10 +39,10 @@ struct DataFile {
 
 /// The file and byte range of a chunk.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ChunkPlace {
-    pub(crate) path: String,
-    pub(crate) offset: u64,
-    pub(crate) bytes: u64,
+pub struct ChunkPlace {
+    pub path: String,
+    pub offset: u64,
+    pub bytes: u64,
 }
 
 /// A failure to build or parse a manifest.
@@ -73,7 +72,7 @@ pub enum ManifestError {
 }
 
 /// The hash of some bytes.
-pub(crate) fn hash(bytes: &[u8]) -> [u8; 32] {
+pub fn hash(bytes: &[u8]) -> [u8; 32] {
     digest(&SHA256, bytes).as_ref().try_into().expect("SHA-256 has 32 bytes")
 }
 
@@ -157,13 +156,8 @@ impl Manifest {
         Ok(Manifest { files })
     }
 
-    /// Returns the chunks in order, for the machine.
-    pub(crate) fn chunks(&self) -> Vec<Chunk> {
-        self.places().into_iter().map(|(place, hash)| Chunk { bytes: place.bytes, hash }).collect()
-    }
-
     /// Returns the location and hash of each chunk, in order.
-    pub(crate) fn places(&self) -> Vec<(ChunkPlace, [u8; 32])> {
+    pub fn places(&self) -> Vec<(ChunkPlace, [u8; 32])> {
         let of_file = |file: &DataFile| {
             let (path, size) = (file.path.clone(), file.bytes);
             let place = move |(at, hash): (usize, &[u8; 32])| {
@@ -177,13 +171,13 @@ impl Manifest {
     }
 
     /// Paths and sizes of its files.
-    pub(crate) fn files(&self) -> impl Iterator<Item = (&str, u64)> {
+    pub fn files(&self) -> impl Iterator<Item = (&str, u64)> {
         self.files.iter().map(|file| (file.path.as_str(), file.bytes))
     }
 }
 
 /// Returns the regular files below a folder with their metadata, sorted by relative path.
-pub(crate) fn plain_files(folder: &Path) -> Result<Vec<(String, fs::Metadata)>, ManifestError> {
+pub fn plain_files(folder: &Path) -> Result<Vec<(String, fs::Metadata)>, ManifestError> {
     let mut found = Vec::new();
     let mut folders = vec![folder.to_owned()];
     while let Some(next) = folders.pop() {
