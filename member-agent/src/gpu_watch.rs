@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use muster_gpus::{ECC_ERRORS, GpuNames, MachineGpus, xid};
+use muster_gpus::{GpuFault, GpuNames, MachineGpus, xid};
 use muster_member_machine::capacity_without;
 use muster_model::{Added, CapacityChange, GpuSource, Hardware, NodeSignal, TimeMs};
 use muster_shim::clock::{Clock as _, SystemClock};
@@ -125,8 +125,10 @@ impl GpuWatch {
                 let mut gpus = self.gpus.lock();
                 let faults = gpus.faults();
                 gpus.glance();
-                let with_errors =
-                    faults.iter().filter(|(_, reason)| *reason == ECC_ERRORS).map(|(gpu, _)| *gpu);
+                let with_errors = faults
+                    .iter()
+                    .filter(|(_, fault)| matches!(fault, GpuFault::EccErrors))
+                    .map(|(gpu, _)| *gpu);
                 let hardware = self.hardware(&mut gpus, with_errors);
                 let failures =
                     faults.iter().map(|(gpu, reason)| format!("GPU {gpu} does not work: {reason}"));

@@ -14,6 +14,7 @@ mod topology;
 pub mod xid;
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -34,8 +35,26 @@ use muster_shim::durable::{self, Durability};
 const FILE: &str = "gpus.json";
 const MIG_MODE: &str = "it is in MIG mode, and slices of a GPU are offered by Kubernetes members only; \
                         turn MIG off with `nvidia-smi -mig 0` and start the agent again";
-pub const ECC_ERRORS: &str = "uncorrected ECC errors since the agent started";
-const NO_ANSWER: &str = "NVML does not find it";
+
+/// The reason why a GPU does not work.
+#[derive(Debug)]
+pub enum GpuFault {
+    DriverLost,
+    NotFound(NvmlError),
+    Partitioned,
+    EccErrors,
+}
+
+impl fmt::Display for GpuFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            GpuFault::DriverLost => f.write_str("the driver does not answer"),
+            GpuFault::NotFound(error) => write!(f, "NVML does not find it: {error}"),
+            GpuFault::Partitioned => f.write_str(MIG_MODE),
+            GpuFault::EccErrors => f.write_str("uncorrected ECC errors since the agent started"),
+        }
+    }
+}
 
 /// The numbers of the GPUs on the agent's Node. They hold until the next boot, because running pods and the hub's claims
 /// count on them.
@@ -127,7 +146,7 @@ impl MachineGpus {
     }
 
     /// GPUs that do not work now, by number, each with the reason.
-    pub fn faults(&mut self) -> BTreeMap<u32, String> {
+    pub fn faults(&mut self) -> BTreeMap<u32, GpuFault> {
         let uuids = &self.numbering.uuids;
         if uuids.is_empty() {
             return BTreeMap::new();
@@ -136,15 +155,12 @@ impl MachineGpus {
             self.nvml = open(self.library.as_deref()).ok();
         }
         let Some(nvml) = &self.nvml else {
-            return (0..)
-                .zip(uuids)
-                .map(|(number, _)| (number, "the driver does not answer".to_owned()))
-                .collect();
+            return (0..).zip(uuids).map(|(number, _)| (number, GpuFault::DriverLost)).collect();
         };
         let states: Vec<_> = uuids.iter().map(|uuid| fault(nvml, uuid)).collect();
         let is_driver_lost = states.iter().all(Result::is_err);
         let failures = (0..).zip(states).filter_map(|(number, state)| {
-            let reason = state.unwrap_or_else(|error| Some(format!("{NO_ANSWER}: {error}")))?;
+            let reason = state.unwrap_or_else(|error| Some(GpuFault::NotFound(error)))?;
             Some((number, reason))
         });
         let failures = failures.collect();
@@ -199,14 +215,14 @@ fn is_partitioned(device: &Device<'_>) -> bool {
 }
 
 /// Returns why a GPU is unusable, or `None` if it works.
-fn fault(nvml: &Nvml, uuid: &str) -> Result<Option<String>, NvmlError> {
+fn fault(nvml: &Nvml, uuid: &str) -> Result<Option<GpuFault>, NvmlError> {
     let device = nvml.device_by_uuid(uuid)?;
     if is_partitioned(&device) {
-        return Ok(Some(MIG_MODE.to_owned()));
+        return Ok(Some(GpuFault::Partitioned));
     }
     match device.total_ecc_errors(MemoryError::Uncorrected, EccCounter::Volatile) {
         Ok(0) => Ok(None),
-        Ok(_) => Ok(Some(ECC_ERRORS.to_owned())),
+        Ok(_) => Ok(Some(GpuFault::EccErrors)),
         // An unavailable query says nothing about the GPU's health.
         Err(
             NvmlError::NotSupported

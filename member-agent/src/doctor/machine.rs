@@ -120,7 +120,7 @@ fn of_gpus(gpus: &mut MachineGpus) -> Vec<Finding> {
         facts.extend((!cpus.is_empty()).then(|| format!("near CPUs {cpus}")));
         findings.push(Finding::new(
             format!("GPU {number}"),
-            faults.remove(&number).map_or(Ok(facts.join("; ")), Err),
+            faults.remove(&number).map_or(Ok(facts.join("; ")), |fault| Err(fault.to_string())),
         ));
     }
     let events = gpus.check_events().map(|()| "the driver reports XIDs and ECC errors".to_owned());
