@@ -116,6 +116,7 @@ impl ModuleTrial {
     ///
     /// # Errors
     /// If the working folder cannot be created.
+    #[tracing::instrument(name = "terraform", skip_all, fields(member = %self.member()))]
     pub async fn run(
         &self,
         apply: bool,
