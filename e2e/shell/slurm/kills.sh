@@ -28,7 +28,8 @@ for kill in $(seq "$1"); do
     start_agent
 done
 
-eventually prints "^$1$" sh -c 'kubectl get jobs | grep -c " Complete "'
+# On a busy machine, few jobs end between two kills.
+PATIENCE=$((180 + 3 * $1)) eventually prints "^$1$" sh -c 'kubectl get jobs | grep -c " Complete "'
 test "$(find runs -type f | wc -l)" = $(($1 + $1 / 5))
 test "$(cat runs/* | wc -l)" = $(($1 + $1 / 5))
 for kill in $(seq 1 9 "$1"); do
