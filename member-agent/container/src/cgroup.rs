@@ -1,12 +1,16 @@
-//! Limits on memory and CPU, through a cgroup that the machine has delegated to the agent.
+//! Limits on memory, CPU, processes and devices, through a cgroup that the machine has delegated to the agent.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
+use muster_mutant::mutant;
 use nix::unistd::{AccessFlags, access};
 use serde::{Deserialize, Serialize};
+
+use crate::cdi::DeviceNode;
+use crate::device_filter::DeviceFilter;
 
 const MOUNT: &str = "/sys/fs/cgroup";
 const PERIOD_MICROS: u64 = 100_000;
@@ -19,7 +23,13 @@ const ADVICE: &str = "run the agent as root, or in a systemd unit with Delegate=
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Cgroup {
     V2(PathBuf),
-    V1 { memory: PathBuf, cpu: PathBuf },
+    /// A machine may delegate the first two controllers without the others.
+    V1 {
+        memory: PathBuf,
+        cpu: PathBuf,
+        pids: Option<PathBuf>,
+        devices: Option<PathBuf>,
+    },
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -48,14 +58,24 @@ impl Cgroup {
         if Path::new(MOUNT).join("cgroup.controllers").exists() {
             return folder("").map(Cgroup::V2);
         }
-        Some(Cgroup::V1 { memory: folder("memory")?, cpu: folder("cpu")? })
+        Some(Cgroup::V1 {
+            memory: folder("memory")?,
+            cpu: folder("cpu")?,
+            pids: folder("pids"),
+            devices: folder("devices"),
+        })
     }
 
     #[must_use]
     pub fn child(&self, name: &str) -> Cgroup {
         match self {
             Cgroup::V2(folder) => Cgroup::V2(folder.join(name)),
-            Cgroup::V1 { memory, cpu } => Cgroup::V1 { memory: memory.join(name), cpu: cpu.join(name) },
+            Cgroup::V1 { memory, cpu, pids, devices } => Cgroup::V1 {
+                memory: memory.join(name),
+                cpu: cpu.join(name),
+                pids: pids.as_ref().map(|folder| folder.join(name)),
+                devices: devices.as_ref().map(|folder| folder.join(name)),
+            },
         }
     }
 
@@ -89,6 +109,37 @@ impl Cgroup {
         if swap_file.exists() { fs::write(swap_file, swap) } else { Ok(()) }
     }
 
+    /// Limits the number of its processes and threads. Fails if it lacks the controller `pids`.
+    pub fn limit_processes(&self, count: u64) -> io::Result<()> {
+        let file = self.process_limit_file().ok_or_else(|| io::Error::other("it has no pids controller"))?;
+        if mutant!(cgroups_do_not_limit_processes) {
+            return Ok(());
+        }
+        fs::write(file, count.to_string())
+    }
+
+    pub(crate) fn process_limit_file(&self) -> Option<PathBuf> {
+        let folder = match self {
+            Cgroup::V2(folder) => folder,
+            Cgroup::V1 { pids, .. } => pids.as_ref()?,
+        };
+        let file = folder.join("pids.max");
+        file.exists().then_some(file)
+    }
+
+    /// Refuses all devices but the standard ones and these. Only the machine's root may do so.
+    pub fn limit_devices(&self, added: &[DeviceNode]) -> io::Result<()> {
+        let filter = DeviceFilter::allowing(added)?;
+        if mutant!(cgroups_allow_all_devices) {
+            return Ok(());
+        }
+        match self {
+            Cgroup::V2(folder) => filter.attach_program(folder),
+            Cgroup::V1 { devices: Some(folder), .. } => filter.write_rules(folder),
+            Cgroup::V1 { devices: None, .. } => Err(io::Error::other("it has no devices controller")),
+        }
+    }
+
     /// Removes a cgroup without processes. A missing one is no error.
     pub fn remove(&self) -> io::Result<()> {
         self.folders().into_iter().filter(|folder| folder.exists()).try_for_each(fs::remove_dir)
@@ -113,7 +164,9 @@ impl Cgroup {
     pub fn folders(&self) -> Vec<&Path> {
         match self {
             Cgroup::V2(folder) => vec![folder],
-            Cgroup::V1 { memory, cpu } => vec![memory, cpu],
+            Cgroup::V1 { memory, cpu, pids, devices } => {
+                [memory, cpu].into_iter().chain(pids).chain(devices).map(PathBuf::as_path).collect()
+            }
         }
     }
 }
@@ -133,7 +186,12 @@ fn delegated_v1(own: &str) -> Result<Cgroup> {
         access(&folder, AccessFlags::W_OK).with_context(|| folder.display().to_string())?;
         Ok(folder)
     };
-    Ok(Cgroup::V1 { memory: folder("memory")?, cpu: folder("cpu")? })
+    Ok(Cgroup::V1 {
+        memory: folder("memory")?,
+        cpu: folder("cpu")?,
+        pids: folder("pids").ok(),
+        devices: folder("devices").ok(),
+    })
 }
 
 /// In version 2, a cgroup with processes can have no children with limits.
@@ -154,7 +212,11 @@ fn delegated_v2(own: &str) -> Result<Cgroup> {
 }
 
 fn enable_controllers(folder: &Path) -> io::Result<()> {
-    fs::write(folder.join("cgroup.subtree_control"), "+cpu +memory")
+    let file = folder.join("cgroup.subtree_control");
+    fs::write(&file, "+cpu +memory")?;
+    // The other limits hold without this controller, and `limit_processes` reports its absence.
+    let _not_delegated = fs::write(&file, "+pids");
+    Ok(())
 }
 
 /// Finds a controller's path in `/proc/self/cgroup`. Version 2 has an empty name there.

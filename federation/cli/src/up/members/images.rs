@@ -12,6 +12,9 @@ use serde::{Deserialize, Serialize};
 
 use super::MemberEntry;
 
+/// The highest limit on processes that the kernel accepts.
+const PROCESSES_MAX: u64 = 1 << 22;
+
 /// The `images` section of a member's entry. docs/operate/machines.md describes its fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
@@ -25,6 +28,9 @@ pub struct ImagesEntry {
     shared: Vec<SharedEntry>,
     rdma: bool,
     cdi_folders: Vec<PathBuf>,
+    /// Older agents refuse an entry with this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    max_processes: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,6 +68,11 @@ impl MemberEntry {
 impl ImagesEntry {
     fn check(&self) -> Result<(), String> {
         self.cache_bytes()?;
+        if self.max_processes.is_some_and(|count| !(1..=PROCESSES_MAX).contains(&count)) {
+            return Err(format!(
+                "images.maxProcesses: must be from 1 to {PROCESSES_MAX}; leave it out for the default"
+            ));
+        }
         let hosts = self.mirrors.keys().chain(self.mirrors.values().flatten()).map(|host| ("mirrors", host));
         for (field, host) in hosts.chain(self.plain_http.iter().map(|host| ("plainHttp", host))) {
             let is_plain = |c: char| c.is_ascii_alphanumeric() || ".-_:/".contains(c);
@@ -117,6 +128,7 @@ impl ImagesEntry {
             },
             logins: self.logins.clone(),
             shared: shared.chain(of_site).collect(),
+            processes_max: self.max_processes.unwrap_or(usual.processes_max),
             allows_rdma: self.rdma,
             cdi_folders: if self.cdi_folders.is_empty() {
                 usual.cdi_folders
