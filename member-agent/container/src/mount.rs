@@ -4,6 +4,7 @@ use std::io;
 use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::path::Path;
 
+use muster_mutant::mutant;
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, open};
 use nix::libc;
@@ -40,6 +41,13 @@ impl Tree {
         set_attributes(&self.0, attributes, libc::AT_RECURSIVE)
     }
 
+    /// Shows the tree read-only, and its owners as this user namespace maps them. It must not be attached yet.
+    pub(crate) fn map_ids(&self, namespace: &OwnedFd) -> io::Result<()> {
+        let attr_set = libc::MOUNT_ATTR_IDMAP | READ_ONLY;
+        let userns_fd = namespace.as_raw_fd().cast_unsigned().into();
+        change_mount(&self.0, libc::mount_attr { attr_set, attr_clr: 0, propagation: 0, userns_fd }, 0)
+    }
+
     /// Makes the tree read-only, but not the mounts below it.
     pub(crate) fn protect_top(&self) -> io::Result<()> {
         set_attributes(&self.0, READ_ONLY, 0)
@@ -51,6 +59,7 @@ impl Tree {
         if place.path.as_os_str().is_empty() {
             return Err(io::Error::other("the image links this path to its root"));
         }
+        crate::kernel_folders::check_mount_point(&place.path)?;
         let target = match place.open(OFlag::O_PATH) {
             Err(_) if is_folder(&self.0)? => place.folder(0o755)?,
             Err(_) => place.open(OFlag::O_CREAT | OFlag::O_EXCL)?,
@@ -76,7 +85,9 @@ impl Tree {
 /// Shows a file read-only at another path, which is created.
 pub fn bind_file_read_only(source: &Path, target: &Path) -> io::Result<()> {
     let tree = Tree::at(source)?;
-    tree.protect_top()?;
+    if !mutant!(the_starter_is_writable) {
+        tree.protect_top()?;
+    }
     tree.attach_to(&std::fs::File::create(target)?.into())
 }
 
@@ -86,6 +97,10 @@ fn is_folder(file: &OwnedFd) -> io::Result<bool> {
 
 pub(crate) fn set_attributes(mount: &impl AsFd, attributes: u64, flags: libc::c_int) -> io::Result<()> {
     let change = libc::mount_attr { attr_set: attributes, attr_clr: 0, propagation: 0, userns_fd: 0 };
+    change_mount(mount, change, flags)
+}
+
+fn change_mount(mount: &impl AsFd, change: libc::mount_attr, flags: libc::c_int) -> io::Result<()> {
     let mount = mount.as_fd().as_raw_fd();
     let flags = flags | libc::AT_EMPTY_PATH;
     // SAFETY: the path is a static C string, and the structure outlives the call and has the given size.

@@ -2,20 +2,21 @@
 
 use std::ffi::{CStr, CString};
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 use std::{fs, io};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use nix::errno::Errno;
 use nix::libc;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use nix::unistd::{getegid, geteuid};
 
-use crate::UserIds;
 use crate::mount::{READ_ONLY, set_attributes};
+use crate::{Root, UserIds, root};
 
 /// The child's results. It reports them in the place of an error number, and executes nothing.
 const WORKS_AS_ROOT: i32 = 1_001;
@@ -46,6 +47,23 @@ pub fn probe(folder: &Path) -> Result<UserIds> {
             folder.display()
         ),
     }
+}
+
+/// Checks that layers below `folder`, an absolute path, can appear as the files of this uid. It needs root.
+pub fn probe_team(folder: &Path, id: u32) -> Result<()> {
+    let trial = folder.join("team-trial");
+    let image = Root { folder: trial.join("layers"), layers: vec!["only".to_owned()], ..Root::default() };
+    let try_mount = || -> Result<()> {
+        fs::create_dir_all(image.folder.join("only/folder"))?;
+        root::mount_image(&image, &trial.join("container"), Some(id))?;
+        let owner = fs::metadata(trial.join("container/root/folder"))?.uid();
+        ensure!(owner == id, "the overlay ignores the mapped owner of its layers");
+        Ok(())
+    };
+    // The mounts end with the thread that has their namespace.
+    let result = std::thread::scope(|scope| scope.spawn(try_mount).join());
+    let _absent = fs::remove_dir_all(&trial);
+    result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
 fn try_overlay(trial: &Path) -> io::Result<i32> {

@@ -11,6 +11,7 @@ use std::os::fd::AsRawFd;
 use std::path::Path;
 
 use anyhow::{Context, Result};
+use muster_mutant::mutant;
 use nix::fcntl::OFlag;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
@@ -18,6 +19,7 @@ use nix::sys::stat::{Mode, fchmod, fstat};
 use nix::unistd::{chdir, fchown, pivot_root};
 
 use crate::mount::{NO_DEVICES, READ_ONLY, Tree, set_attributes};
+use crate::team::{Rights, Team};
 use crate::{Cgroup, Container, FolderMode, Jail, LastLink, Mount, Parents, Root, Source, UserIds};
 use crate::{hooks, kernel_folders};
 
@@ -37,41 +39,27 @@ pub(crate) fn enter(
     working_dir: &Path,
     cgroup: Option<&Cgroup>,
 ) -> Result<()> {
-    unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWCGROUP).context("create its namespaces")?;
-    mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_PRIVATE, NONE).context("detach its mounts")?;
-    mount_overlay(&container.root, folder).context("mount its image")?;
+    unshare(CloneFlags::CLONE_NEWCGROUP).context("create its namespaces")?;
+    let team = container.team;
+    mount_image(&container.root, folder, team)?;
     let path = folder.join("root");
     let root = Jail::open(&path)?;
-    for mode in &container.root.modes {
-        set_mode(&root, mode, container.user_ids)
-            .with_context(|| format!("set up {}", mode.path.display()))?;
-    }
-    if container.user_ids == UserIds::One {
-        let _has_no_apt = keep_apt_root(&root);
-    }
-    if let Some(home) = &container.spare_home {
-        // The variables USER and HOME serve most programs as well.
-        let _has_no_table = crate::user::enrol(&root, &container.user, home);
-    }
-    kernel_folders::mount_all(&root, &path, cgroup)?;
-    for device in &container.devices.device_nodes {
-        kernel_folders::add_device(&root, device.source(), &device.path)?;
-    }
+    Rights::OfRoot.apply(team, || furnish(container, &root, &path, cgroup))?;
 
-    let mut mounts = container.mounts.clone();
-    mounts.extend(container.devices.mounts.iter().map(Mount::from));
-    // A nested mount must lie on top of its parent.
-    mounts.sort_by_key(|mount| mount.target.components().count());
-    let mut read_only = Vec::new();
-    for one in &mounts {
-        let tree = bind(&root, one).with_context(|| describe(one))?;
-        read_only.extend(one.is_read_only.then_some(tree));
+    let of_devices: Vec<Mount> = container.devices.mounts.iter().map(Mount::from).collect();
+    let mut waiting_hooks = container.devices.hooks.as_slice();
+    // Hooks run as root and follow the image's links, so a team's hooks must not find any volume or shared folder.
+    // The driver's files are mounted again below, because a volume may cover them.
+    if team.is_some() && !waiting_hooks.is_empty() && !mutant!(hooks_reach_shared_folders) {
+        bind_all(&root, of_devices.clone(), team)?;
+        hooks::run(std::mem::take(&mut waiting_hooks), folder, &path)?;
     }
-    let place = root.resolve(working_dir, LastLink::Follow, Parents::Create(0o755));
-    place
-        .and_then(|place| place.folder(0o755))
+    let read_only = bind_all(&root, [container.mounts.clone(), of_devices].concat(), team)?;
+    let create = || root.resolve(working_dir, LastLink::Follow, Parents::Create(0o755))?.folder(0o755);
+    Rights::OfTeam
+        .apply(team, create)
         .with_context(|| format!("create the working folder {}", working_dir.display()))?;
-    hooks::run(&container.devices.hooks, folder, &path)?;
+    hooks::run(waiting_hooks, folder, &path)?;
 
     // Until now, mount points had to be created in these.
     read_only.iter().try_for_each(Tree::protect_top).context("make a volume read-only")?;
@@ -79,6 +67,50 @@ pub(crate) fn enter(
         set_attributes(&File::open(&path)?, READ_ONLY, 0).context("make its root read-only")?;
     }
     pivot(&path).context("enter its root")
+}
+
+/// Moves this thread to a new mount namespace, in which `folder/root` shows the image. A team owns all its files.
+pub(crate) fn mount_image(root: &Root, folder: &Path, team: Option<u32>) -> Result<()> {
+    unshare(CloneFlags::CLONE_NEWNS).context("create its namespaces")?;
+    mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_PRIVATE, NONE).context("detach its mounts")?;
+    if let Some(id) = team
+        && !mutant!(layers_are_not_mapped)
+    {
+        Team::new(id)?.borrow(&root.folder).context("map the owner of its layers")?;
+    }
+    Rights::OfRoot.apply(team, || mount_overlay(root, folder)).context("mount its image")
+}
+
+/// Adds to the image what every container needs, and its devices.
+fn furnish(container: &Container, root: &Jail, path: &Path, cgroup: Option<&Cgroup>) -> Result<()> {
+    for mode in &container.root.modes {
+        set_mode(root, mode, container.user_ids)
+            .with_context(|| format!("set up {}", mode.path.display()))?;
+    }
+    if container.user_ids == UserIds::One {
+        let _has_no_apt = keep_apt_root(root);
+    }
+    if let Some(home) = &container.spare_home {
+        // The variables USER and HOME serve most programs as well.
+        let _has_no_table = crate::user::enrol(root, &container.user, home);
+    }
+    kernel_folders::mount_all(root, path, cgroup)?;
+    for device in &container.devices.device_nodes {
+        kernel_folders::add_device(root, device.source(), &device.path)?;
+    }
+    Ok(())
+}
+
+/// Returns those of the new mounts that must become read-only.
+fn bind_all(root: &Jail, mut mounts: Vec<Mount>, team: Option<u32>) -> Result<Vec<Tree>> {
+    // A nested mount must lie on top of its parent.
+    mounts.sort_by_key(|mount| mount.target.components().count());
+    let mut read_only = Vec::new();
+    for one in &mounts {
+        let tree = bind(root, one, team).with_context(|| describe(one))?;
+        read_only.extend(one.is_read_only.then_some(tree));
+    }
+    Ok(read_only)
 }
 
 fn mount_overlay(root: &Root, folder: &Path) -> io::Result<()> {
@@ -98,13 +130,8 @@ fn mount_overlay(root: &Root, folder: &Path) -> io::Result<()> {
         "userxattr,volatile,lowerdir={},upperdir={own}/{CHANGES_FOLDER},workdir={own}/work",
         root.layers.join(":")
     );
-    Ok(mount(
-        Some("overlay"),
-        &folder.join("root"),
-        Some("overlay"),
-        MsFlags::MS_NODEV,
-        Some(options.as_str()),
-    )?)
+    let flags = if mutant!(devices_of_images_work) { MsFlags::empty() } else { MsFlags::MS_NODEV };
+    Ok(mount(Some("overlay"), &folder.join("root"), Some("overlay"), flags, Some(options.as_str()))?)
 }
 
 fn set_mode(root: &Jail, mode: &FolderMode, user_ids: UserIds) -> io::Result<()> {
@@ -130,19 +157,25 @@ fn keep_apt_root(root: &Jail) -> io::Result<()> {
 /// path of the machine is protected at once, because other pods read the same files and must not find this
 /// container's mount points among them. The caller protects a read-only volume after the nested mounts are
 /// made.
-fn bind(root: &Jail, mount: &Mount) -> io::Result<Tree> {
+fn bind(root: &Jail, mount: &Mount, team: Option<u32>) -> io::Result<Tree> {
     let tree = match &mount.source {
         Source::Machine(path) => Tree::at(path)?,
-        Source::Volume { folder, sub_path } => part_of_volume(folder, sub_path)?,
+        Source::Volume { folder, sub_path } => {
+            Rights::OfRoot.apply(team, || part_of_volume(folder, sub_path))?
+        }
     };
     let is_shared = matches!(mount.source, Source::Machine(_));
     // Other pods read the same files, so not even a mount point may appear among them.
-    tree.restrict(if is_shared && mount.is_read_only { NO_DEVICES | READ_ONLY } else { NO_DEVICES })?;
-    tree.attach(root, &mount.target)?;
-    if is_shared {
-        open_way_to(root, &mount.target);
+    if !mutant!(mounts_keep_devices_and_setuid) {
+        tree.restrict(if is_shared && mount.is_read_only { NO_DEVICES | READ_ONLY } else { NO_DEVICES })?;
     }
-    Ok(tree)
+    Rights::OfTeam.apply(team, || {
+        tree.attach(root, &mount.target)?;
+        if is_shared {
+            open_way_to(root, &mount.target);
+        }
+        Ok(tree)
+    })
 }
 
 /// Creates a missing `subPath` as a folder, as the kubelet does.

@@ -16,8 +16,14 @@ pub struct Container {
     /// Its GPUs and other devices.
     pub devices: Edits,
     pub user_ids: UserIds,
+    /// The uid and gid that a root agent gives it on the machine. `user_ids` is then `One`.
+    #[serde(default)]
+    pub team: Option<u32>,
     pub user: User,
     pub privileges: Privileges,
+    /// The limit on its processes and threads.
+    #[serde(default)]
+    pub processes_max: Option<u64>,
     /// Mounted folders whose content is given to its user.
     pub owned: Vec<PathBuf>,
     /// The home for a user who has no writable one. With it, a user whom the image does not list also gets a name.

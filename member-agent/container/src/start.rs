@@ -7,14 +7,21 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result};
+use muster_mutant::mutant;
+use nix::fcntl::{AT_FDCWD, OFlag, OpenHow, ResolveFlag, openat2};
 use nix::sched::{CloneFlags, setns};
 use nix::sys::prctl;
 use nix::sys::signal::Signal;
 use nix::sys::stat::{Mode, umask};
+use nix::unistd::fchdir;
 
+use crate::owners::OwnFolders;
+use crate::team::{Ids, Rights, Team, join_as_agent};
 use crate::terminal::Terminal;
-use crate::user::{Account, user_variables};
-use crate::{Capabilities, Cgroup, Container, Privileges, Program, UserIds, root, seccomp};
+use crate::user::{Account, give_streams, user_variables};
+use crate::{
+    Capabilities, Cgroup, Container, Privileges, Program, UserIds, inherited, processes, root, seccomp,
+};
 
 /// Why a program was not executed.
 #[derive(Debug)]
@@ -42,12 +49,15 @@ pub fn create(
     let prepare = || -> Result<Command> {
         protect_self()?;
         let terminal = Terminal::find();
+        processes::limit_pod(container, cgroup);
+        let own_folders = OwnFolders::open(container).context("open its folders")?;
+        let team = prepare_team(container)?;
         root::enter(container, folder, &program.working_dir, cgroup)?;
-        terminal.iter().for_each(Terminal::show);
-        let account = Account::of(&container.user)?;
-        match container.user_ids {
-            UserIds::All => container.owned.iter().try_for_each(|folder| account.own(folder)),
-            UserIds::One => account.appear(),
+        let account = look_inside(container, terminal.as_ref())?;
+        match (team, container.user_ids) {
+            (Some(team), _) => team.appear_as(Ids { uid: account.uid, gid: account.gid }),
+            (None, UserIds::All) => own_folders.give_to(&account),
+            (None, UserIds::One) => account.appear(),
         }
         .context("set up its user")?;
         confine(container, &account, program)
@@ -62,12 +72,15 @@ pub fn join(container: &Container, program: &Program, process: BorrowedFd<'_>) -
     let prepare = || -> Result<Command> {
         protect_self()?;
         let terminal = Terminal::find();
+        let team = prepare_team(container)?;
         setns(process, CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWCGROUP).context("enter its root")?;
-        terminal.iter().for_each(Terminal::show);
-        let account = Account::of(&container.user)?;
-        if container.user_ids == UserIds::One {
-            setns(process, CloneFlags::CLONE_NEWUSER).context("become its user")?;
+        let account = look_inside(container, terminal.as_ref())?;
+        match (team, container.user_ids) {
+            (Some(team), _) => team.join(process),
+            (None, UserIds::One) => join_as_agent(process),
+            (None, UserIds::All) => Ok(()),
         }
+        .context("become its user")?;
         let command = confine(container, &account, program)?;
         // A change of user has cleared this setting.
         prctl::set_pdeathsig(Signal::SIGKILL)?;
@@ -79,7 +92,27 @@ pub fn join(container: &Container, program: &Program, process: BorrowedFd<'_>) -
 /// Until its exec, this process holds descriptors that the pod's other processes must not reach through `/proc`.
 fn protect_self() -> Result<()> {
     umask(Mode::from_bits_truncate(0o022));
-    Ok(prctl::set_dumpable(false)?)
+    if !mutant!(the_starter_is_open_to_the_pod) {
+        prctl::set_dumpable(false)?;
+    }
+    inherited::raise_oom_score().context("set its oom_score_adj")?;
+    inherited::leave_keyring()
+}
+
+fn prepare_team(container: &Container) -> Result<Option<Team>> {
+    let team = Team::prepare(container).context("prepare its team's user")?;
+    if let Some(team) = &team {
+        give_streams(team.id).context("give its streams to its team")?;
+    }
+    Ok(team)
+}
+
+/// Names the terminal and finds the user. Both steps follow links that the container has chosen.
+fn look_inside(container: &Container, terminal: Option<&Terminal>) -> Result<Account> {
+    Rights::OfTeam.apply(container.team, || {
+        terminal.into_iter().for_each(Terminal::show);
+        Account::of(&container.user)
+    })
 }
 
 /// Gives up everything that the container may not do, and returns its command.
@@ -89,19 +122,22 @@ fn protect_self() -> Result<()> {
 /// needs `CAP_SETUID`. The working folder is entered afterwards, so that the program's own permissions apply.
 fn confine(container: &Container, account: &Account, program: &Program) -> Result<Command> {
     let Privileges { capabilities, may_escalate, has_seccomp } = container.privileges;
+    processes::limit_user(container).context("limit its processes")?;
     if has_seccomp {
         seccomp::install(container.user_ids).context("install the seccomp profile")?;
     }
-    capabilities.set_bound().context("drop capabilities")?;
+    if !mutant!(capabilities_can_be_regained) {
+        capabilities.set_bound().context("drop capabilities")?;
+    }
     if container.user_ids == UserIds::All {
         account.assume().context("become its user")?;
     }
     let own = if account.uid == 0 { capabilities } else { Capabilities::NONE };
     own.set_own().context("drop capabilities")?;
-    if !may_escalate {
+    if !may_escalate && !mutant!(escalation_is_always_allowed) {
         prctl::set_no_new_privs()?;
     }
-    std::env::set_current_dir(&program.working_dir)
+    enter_working_folder(&program.working_dir)
         .with_context(|| format!("enter the working folder {}", program.working_dir.display()))?;
 
     let (name, arguments) = program.argv.split_first().context("it has no command")?;
@@ -115,7 +151,25 @@ fn confine(container: &Container, account: &Account, program: &Program) -> Resul
     Ok(command)
 }
 
+/// Only the links in `/proc` to open files and to other processes' folders could lead out of the root.
+fn enter_working_folder(path: &Path) -> io::Result<()> {
+    let mut how = OpenHow::new().flags(OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC);
+    if !mutant!(working_folders_leave_the_root) {
+        how = how.resolve(ResolveFlag::RESOLVE_NO_MAGICLINKS);
+    }
+    match openat2(AT_FDCWD, path, how) {
+        Err(nix::Error::ELOOP) => {
+            Err(io::Error::other("its links form a loop or lead through /proc; set another workingDir"))
+        }
+        opened => Ok(fchdir(opened?)?),
+    }
+}
+
 fn execute(command: Result<Command>) -> StartError {
+    let command = command.and_then(|command| {
+        inherited::disarm_descriptors().context("close the machine's files")?;
+        Ok(command)
+    });
     match command {
         Ok(mut command) => StartError::Program(command.exec()),
         Err(error) => StartError::Setup(error),

@@ -3,15 +3,18 @@
 use std::ffi::OsString;
 use std::fs::{self, File, Permissions};
 use std::io::{self, Read, Write};
+use std::num::IntErrorKind;
 use std::os::fd::{AsFd, BorrowedFd};
-use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
+use muster_mutant::mutant;
 use nix::fcntl::OFlag;
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::prctl;
 use nix::sys::stat::{SFlag, fstat};
+use nix::sys::statfs::{PROC_SUPER_MAGIC, fstatfs};
 use nix::unistd::{AccessFlags, Gid, access, fchown, geteuid, isatty, setgroups, setresgid, setresuid};
 
 use crate::{Jail, LastLink, Parents, User};
@@ -19,12 +22,15 @@ use crate::{Jail, LastLink, Parents, User};
 /// The name of a user whom the image does not list.
 const NAMELESS: &str = "muster";
 const TABLE_BYTES_MAX: u64 = 16 << 20;
+const COLUMNS_MAX: usize = 7;
+/// System calls read this id as "no change", which would leave the container with the id of root.
+const NO_ID: u32 = u32::MAX;
 
 /// A user with everything that the image says about it.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Account {
     pub(crate) uid: u32,
-    gid: u32,
+    pub(crate) gid: u32,
     groups: Vec<u32>,
     pub(crate) home: String,
 }
@@ -47,6 +53,12 @@ impl Account {
             name => row(group, name).map_or(name, |fields| fields[2]).parse().ok(),
         };
         let gid = gid.with_context(|| format!("the image has no group {}; set runAsGroup", wanted.group))?;
+        if !mutant!(the_highest_id_stays_root) {
+            ensure!(
+                uid != NO_ID && gid != NO_ID,
+                "the image's id {NO_ID} is not valid; set runAsUser and runAsGroup"
+            );
+        }
 
         let has_user = |members: &&str| members.split(',').any(|member| Some(member) == field(0));
         let memberships = rows(group).filter(|fields| fields.get(3).is_some_and(has_user));
@@ -61,7 +73,7 @@ impl Account {
 
     /// Takes the account's real ids. The capabilities stay permitted until they are set.
     pub(crate) fn assume(&self) -> io::Result<()> {
-        self.take_streams()?;
+        give_streams(self.uid)?;
         prctl::set_keepcaps(true)?;
         setgroups(&self.groups.iter().copied().map(Gid::from_raw).collect::<Vec<_>>())?;
         setresgid(self.gid.into(), self.gid.into(), self.gid.into())?;
@@ -74,36 +86,19 @@ impl Account {
         fs::write("/proc/self/uid_map", format!("{} 0 1", self.uid))?;
         fs::write("/proc/self/gid_map", format!("{} 0 1", self.gid))
     }
+}
 
-    /// Gives a folder and its content to the account. No link is followed.
-    pub(crate) fn own(&self, folder: &Path) -> io::Result<()> {
-        if fs::symlink_metadata(folder)?.uid() == self.uid {
-            return Ok(());
+/// Only the owner of a pipe can open it again, as a program does that logs to `/dev/stdout`.
+pub(crate) fn give_streams(uid: u32) -> io::Result<()> {
+    let is_pipe = |stream: BorrowedFd<'_>| {
+        fstat(stream).is_ok_and(|stat| stat.st_mode & SFlag::S_IFMT.bits() == SFlag::S_IFIFO.bits())
+    };
+    for stream in [io::stdin().as_fd(), io::stdout().as_fd(), io::stderr().as_fd()] {
+        if is_pipe(stream) || isatty(stream) == Ok(true) {
+            fchown(stream, Some(uid.into()), None)?;
         }
-        let mut paths = vec![folder.to_owned()];
-        while let Some(path) = paths.pop() {
-            lchown(&path, Some(self.uid), Some(self.gid))?;
-            if fs::symlink_metadata(&path)?.is_dir() {
-                for entry in fs::read_dir(&path)? {
-                    paths.push(entry?.path());
-                }
-            }
-        }
-        Ok(())
     }
-
-    /// Only the owner of a pipe can open it again, as a program does that logs to `/dev/stdout`.
-    fn take_streams(&self) -> io::Result<()> {
-        let is_pipe = |stream: BorrowedFd<'_>| {
-            fstat(stream).is_ok_and(|stat| stat.st_mode & SFlag::S_IFMT.bits() == SFlag::S_IFIFO.bits())
-        };
-        for stream in [io::stdin().as_fd(), io::stdout().as_fd(), io::stderr().as_fd()] {
-            if is_pipe(stream) || isatty(stream) == Ok(true) {
-                fchown(stream, Some(self.uid.into()), None)?;
-            }
-        }
-        Ok(())
-    }
+    Ok(())
 }
 
 /// Returns the variables that give this process a name and a writable home. `get` reads those that it has.
@@ -148,20 +143,30 @@ pub(crate) fn enrol(root: &Jail, user: &User, home: &Path) -> Result<()> {
 
 /// An image need not have the file.
 fn table(root: &Jail, path: &str) -> String {
+    let Ok(file) = root.read(path) else { return String::new() };
+    // A link in the image must not make this privileged process read the kernel's files or its own.
+    let is_in_proc = fstatfs(&file).is_ok_and(|system| system.filesystem_type() == PROC_SUPER_MAGIC);
+    if is_in_proc && !mutant!(accounts_are_read_from_proc) {
+        return String::new();
+    }
     let mut bytes = Vec::new();
-    let _missing = root.read(path).and_then(|file| file.take(TABLE_BYTES_MAX).read_to_end(&mut bytes));
+    let _unreadable = file.take(TABLE_BYTES_MAX).read_to_end(&mut bytes);
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
 /// Both tables have a name in their first column and its number in the third.
 fn rows(table: &str) -> impl Iterator<Item = Vec<&str>> {
-    table.lines().map(|line| line.split(':').collect::<Vec<_>>()).filter(|fields| fields.len() > 2)
+    table
+        .lines()
+        .map(|line| line.splitn(COLUMNS_MAX, ':').collect::<Vec<_>>())
+        .filter(|fields| fields.len() > 2)
 }
 
 /// A number is never taken for a name, or an image could turn `runAsUser: 1000` into root.
 fn row<'a>(table: &'a str, name_or_number: &str) -> Option<Vec<&'a str>> {
     match name_or_number.parse::<u32>() {
         Ok(number) => rows(table).find(|fields| fields[2].parse() == Ok(number)),
+        Err(error) if *error.kind() == IntErrorKind::PosOverflow => None,
         Err(_) => rows(table).find(|fields| fields[0] == name_or_number),
     }
 }

@@ -1,4 +1,4 @@
-//! The difference between an agent with root and one without.
+//! The difference between containers with the machine's user ids and those with one.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,6 +7,6 @@ use serde::{Deserialize, Serialize};
 pub enum UserIds {
     /// The agent is root, so ids and owners are real, as under a kubelet.
     All,
-    /// Processes and files belong to the agent's user, who appears under the container's id.
+    /// Processes and files belong to the agent's user or to a team's, who appears under the container's id.
     One,
 }

@@ -24,6 +24,8 @@ use crate::error::{Error, Result};
 use crate::unpack::Unpacked;
 use crate::{Image, Logins};
 
+/// The prefix of images whose layers belong to root alone. No reference has a space.
+pub(crate) const FOR_TEAMS: &str = "teams ";
 const INDEX: &str = "index.json";
 /// Tokens that are renewed every hour would otherwise pile up.
 const LOGINS_MAX: usize = 64;
@@ -31,6 +33,8 @@ const LOGINS_MAX: usize = 64;
 pub(crate) struct Cache {
     folder: PathBuf,
     bytes_max: u64,
+    /// Begins the names of the images that this agent can use. Layers with other owners only wait for their eviction.
+    prefix: &'static str,
     state: Mutex<State>,
     /// Orders the writes of the index, so that lookups never wait for the disk.
     writing: Mutex<()>,
@@ -88,7 +92,7 @@ pub(crate) struct Incoming<'a> {
 
 impl Cache {
     /// Opens the folder, and deletes what an interrupted agent has left.
-    pub(crate) fn open(folder: &Path, bytes_max: u64) -> io::Result<Cache> {
+    pub(crate) fn open(folder: &Path, bytes_max: u64, prefix: &'static str) -> io::Result<Cache> {
         // Layers have setuid files and private content, so other users must stay out.
         DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
         let folder = folder.canonicalize()?;
@@ -109,7 +113,15 @@ impl Cache {
         let bytes = index.layers.values().map(|layer| layer.bytes).sum();
         let clock = index.layers.values().map(|layer| layer.used).max().unwrap_or(0);
         let state = Mutex::new(State { index, bytes, clock, pins: BTreeMap::new() });
-        Ok(Cache { folder, bytes_max, state, writing: Mutex::default() })
+        Ok(Cache { folder, bytes_max, prefix, state, writing: Mutex::default() })
+    }
+
+    /// Returns the name under which this agent keeps an image, or the layers of a registry.
+    pub(crate) fn key(&self, name: &str) -> String {
+        if mutant!(teams_get_layers_with_owners) {
+            return name.to_owned();
+        }
+        format!("{}{name}", self.prefix)
     }
 
     pub(crate) fn layers_folder(&self) -> PathBuf {
@@ -119,7 +131,7 @@ impl Cache {
     /// Returns an image, if it is public or one of the logins has pulled it.
     pub(crate) fn lease(self: &Arc<Self>, name: &str, logins: &Logins) -> Option<Lease> {
         let mut state = self.state.lock();
-        let record = state.index.images.get(name)?;
+        let record = state.index.images.get(&self.key(name))?;
         let has_pulled = logins.fingerprints().any(|login| record.logins.contains(&login));
         if !record.is_public && !has_pulled && !mutant!(private_images_are_shared) {
             return None;
@@ -131,7 +143,7 @@ impl Cache {
     /// Returns an image whoever has pulled it. The caller must ask its registry for the right to use it.
     pub(crate) fn lease_unchecked(self: &Arc<Self>, name: &str) -> Option<Lease> {
         let mut state = self.state.lock();
-        let image = state.index.images.get(name)?.image.clone();
+        let image = state.index.images.get(&self.key(name))?.image.clone();
         Some(self.pinned(&mut state, image))
     }
 
@@ -154,14 +166,17 @@ impl Cache {
     }
 
     pub(crate) fn names(&self) -> Vec<String> {
-        self.state.lock().index.images.keys().cloned().collect()
+        let state = self.state.lock();
+        let names = state.index.images.keys().filter_map(|key| key.strip_prefix(self.prefix));
+        names.filter(|name| !name.starts_with(FOR_TEAMS)).map(str::to_owned).collect()
     }
 
     /// Notes that a registry has served an image, to this login or to anybody.
     pub(crate) fn record(&self, name: &str, image: &Image, login: Option<String>) -> io::Result<()> {
         let mut state = self.state.lock();
         // Those who pulled a tag's earlier image have no right to its new one.
-        let known = state.index.images.remove(name).filter(|record| record.image.digest == image.digest);
+        let known =
+            state.index.images.remove(&self.key(name)).filter(|record| record.image.digest == image.digest);
         let is_known = known.as_ref().is_some_and(|record| match &login {
             Some(login) => record.logins.contains(login),
             None => record.is_public,
@@ -173,7 +188,7 @@ impl Cache {
         record.is_public |= login.is_none();
         record.logins.extend(login.filter(|_| !is_known));
         record.logins.drain(..record.logins.len().saturating_sub(LOGINS_MAX));
-        state.index.images.insert(name.to_owned(), record);
+        state.index.images.insert(self.key(name), record);
         drop(state);
         if is_known && has_same_name { Ok(()) } else { self.save() }
     }

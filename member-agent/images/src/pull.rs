@@ -121,7 +121,8 @@ async fn download(
 ) -> Result<Lease> {
     let config = remote.config().await?;
     // The registry is part of a layer's name, or any other could claim a private layer by its digest.
-    let name = |layer: &OciDescriptor| name_of(&[image.registry(), &layer.digest]);
+    let origin = puller.cache.key(image.registry());
+    let name = |layer: &OciDescriptor| name_of(&[&origin, &layer.digest]);
     let mut seen = BTreeSet::new();
     // An overlay takes a folder only once, and the topmost copy of a layer covers the others.
     let layers: Vec<&OciDescriptor> =

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::cache::Cache;
+use crate::cache::{Cache, FOR_TEAMS};
 use crate::error::Error;
 use crate::pull::{Progress, Puller, pull};
 use crate::{Image, Lease, Logins, Registries};
@@ -62,9 +62,20 @@ impl Store {
         registries: Registries,
         user_ids: UserIds,
     ) -> io::Result<Store> {
-        let cache = Arc::new(Cache::open(folder, bytes_max)?);
-        let puller = Puller { cache, registries, user_ids, layer_locks: Mutex::default() };
-        Ok(Store { puller: Arc::new(puller), pulls: Arc::default() })
+        Ok(Store::with(Cache::open(folder, bytes_max, "")?, registries, user_ids))
+    }
+
+    /// Opens the cache for a root agent whose containers have the ids of their teams. This blocks.
+    ///
+    /// A mount can give a team the files of only one owner. Layers that were unpacked with their own owners are therefore
+    /// pulled again. They cannot be converted, because running pods may use them.
+    pub fn open_for_teams(folder: &Path, bytes_max: u64, registries: Registries) -> io::Result<Store> {
+        Ok(Store::with(Cache::open(folder, bytes_max, FOR_TEAMS)?, registries, UserIds::One))
+    }
+
+    fn with(cache: Cache, registries: Registries, user_ids: UserIds) -> Store {
+        let puller = Puller { cache: Arc::new(cache), registries, user_ids, layer_locks: Mutex::default() };
+        Store { puller: Arc::new(puller), pulls: Arc::default() }
     }
 
     /// Returns a cached image, unless it is private and none of the request's logins has pulled it.

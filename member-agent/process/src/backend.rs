@@ -49,6 +49,7 @@ use crate::layout::Layout;
 use crate::limits::{self, Enforcement};
 use crate::observation::{containers, exit_record, has_ended_for_good, observe, pod_has_ended};
 use crate::probers::Probers;
+use crate::shared_root::RootTeams;
 use crate::team_caches::TeamCaches;
 use crate::users::{UidRange, Users};
 
@@ -103,6 +104,7 @@ pub struct ProcessBackend {
     pub(crate) gang_ports: GangPorts,
     pub(crate) probers: Probers,
     users: Option<Users>,
+    root_teams: RootTeams,
     caches: Arc<TeamCaches>,
     images: Option<Arc<Images>>,
     limits: Enforcement,
@@ -127,22 +129,18 @@ impl ProcessBackend {
         let users = config.uid_range.map(|range| Users::open(range, &config.state, isolation)).transpose()?;
         let caches = TeamCaches::new(&config.state, config.team_cache_bytes)
             .map_err(system("resolve the state folder"))?;
-        let images = config.images.clone().map(|settings| Images::open(settings, &config.state)).transpose();
+        let images = config
+            .images
+            .clone()
+            .map(|settings| Images::open(settings, &config.state, config.uid_range))
+            .transpose();
         let images = images.map_err(|error| BackendError::NoImages(format!("{error:#}")))?.map(Arc::new);
-        let limits = Enforcement::new(config.has_limits);
+        let limits = Enforcement::new(config.has_limits).with_images(images.is_some());
         if let Enforcement::Impossible(reason) = &limits {
             tracing::warn!(reason, "limits on CPU and memory do not hold");
         }
-        for pod in folders.list()? {
-            let dir = folders.of(&pod);
-            if matches!(exit_record(&dir), Ok(None))
-                && let Ok(spec) = ShimSpec::read(&dir)
-            {
-                caches.adopt(&pod, &spec.pod.namespace, &spec.datasets);
-                images.iter().for_each(|images| images.pulls.adopt(&pod, &spec));
-            }
-        }
-        Ok(ProcessBackend {
+        let backend = ProcessBackend {
+            root_teams: RootTeams::default(),
             caches: Arc::new(caches),
             images,
             limits,
@@ -158,7 +156,35 @@ impl ProcessBackend {
             execs: Arc::default(),
             probers: Probers::default(),
             is_staging: false,
-        })
+        };
+        for pod in backend.folders.list()? {
+            backend.adopt(&pod);
+        }
+        Ok(backend)
+    }
+
+    /// Notes what a pod of an earlier agent uses, unless it has ended.
+    fn adopt(&self, pod: &PodId) {
+        let dir = self.folders.of(pod);
+        if matches!(exit_record(&dir), Ok(None))
+            && let Ok(spec) = ShimSpec::read(&dir)
+        {
+            let team = spec.containers.iter().find_map(|it| it.user.or_else(|| it.image.as_ref()?.team));
+            self.caches.adopt(pod, &spec.pod.namespace, &spec.datasets, team);
+            self.images.iter().for_each(|images| images.pulls.adopt(pod, &spec));
+            self.note_team(&spec.pod.namespace);
+        }
+    }
+
+    /// Counts a pod's namespace, if this member lets pods be the machine's root.
+    fn note_team(&self, namespace: &str) {
+        let gives_root = match &self.images {
+            Some(images) => images.have_real_ids(),
+            None => self.users.is_none() && nix::unistd::geteuid().is_root(),
+        };
+        if gives_root {
+            self.root_teams.add(namespace);
+        }
     }
 
     /// Runs `work` where it may block.
@@ -174,6 +200,7 @@ impl ProcessBackend {
 
     async fn start_pod(&self, pod: PodSpec) -> Result<Started, BackendError> {
         let id = pod.id.clone();
+        self.note_team(&pod.identity.namespace);
         let pulled = match self.images.as_ref().filter(|images| images.apply_to(&pod)) {
             Some(images) => Some(images.pulls.get(&pod).await?),
             None => None,
@@ -325,7 +352,7 @@ impl Backend for ProcessBackend {
         files::delete_copy(self.folders.of(pod));
         self.caches.leave(pod);
         self.release_images(pod);
-        if self.limits.holds() {
+        if self.limits.has_cgroups() {
             let dir = self.folders.of(pod);
             // After a failure, they go with the pod's folder.
             tokio::task::spawn_blocking(move || limits::remove(&dir));
@@ -348,6 +375,7 @@ impl Capacity for ProcessBackend {
             .with(Capability::Isolation, is_isolated)
             .with(Capability::NonRoot, is_isolated || !nix::unistd::geteuid().is_root())
             .with(Capability::LiveOutputs, true)
+            .with(Capability::SharedRoot, self.root_teams.are_several())
     }
 
     fn cached_images(&self) -> Vec<ImageKey> {

@@ -37,6 +37,7 @@ mod probers;
 mod probes;
 mod references;
 mod settings;
+mod shared_root;
 mod surroundings;
 mod team_caches;
 mod template;

@@ -299,7 +299,7 @@ fn spec_warnings(spec: &Fields<'_>, machine: &Machine<'_>) -> Result<Vec<String>
     if let Some(images) = machine.images {
         ignored.retain(|field| !["securityContext", "hostAliases"].contains(field));
         ignored.extend(["hostPID", "hostIPC"].into_iter().filter(|field| spec.is_true(field)));
-        warnings.extend_from_slice(images.warnings());
+        warnings.extend(images.warnings());
     }
     warnings.extend(not_honoured(spec, &ignored));
     if spec.text("schedulerName")?.is_some_and(|name| ![DEFAULT_SCHEDULER, ""].contains(&name)) {
@@ -338,7 +338,7 @@ fn container_warnings(
     }
     warnings.extend(not_honoured(container, &ignored));
     warnings.extend(match machine.limits {
-        Enforcement::Off => limits_warning(container)?,
+        Enforcement::Off | Enforcement::Protecting(_) => limits_warning(container)?,
         Enforcement::Impossible(why) => limits_warning(container)?.map(|warning| format!("{warning}: {why}")),
         Enforcement::Below(_) => None,
     });

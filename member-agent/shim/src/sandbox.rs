@@ -10,10 +10,10 @@ use nix::unistd::sethostname;
 
 use crate::contain::STARTER_FILE;
 use crate::error::ShimError;
-use crate::file_tree;
 use crate::isolation::Isolation;
 use crate::spec::{ShimSpec, VolumeKind};
 use crate::volumes::folder_of;
+use crate::{file_tree, user};
 
 /// Must run in the pod's folder and mount namespace, after its volumes exist. Does nothing for a pod without images.
 pub(crate) fn prepare(spec: &ShimSpec, isolation: Isolation) -> Result<(), ShimError> {
@@ -29,6 +29,9 @@ pub(crate) fn prepare(spec: &ShimSpec, isolation: Isolation) -> Result<(), ShimE
         let folder = folder_of(&volume.name);
         open_volume(&folder, volume.kind, sandbox.volume_group)
             .map_err(ShimError::file("prepare", folder))?;
+    }
+    if let Some(team) = spec.containers.iter().find_map(|container| container.image.as_ref()?.team) {
+        user::give_folders(team).map_err(ShimError::system("give the pod's folders to its team"))?;
     }
     // A container can execute /proc/self/exe, and so reach the file. Its mount keeps it from being overwritten, and
     // restarts get this version even after an upgrade.

@@ -42,15 +42,7 @@ impl Drop for FileAccess {
 pub fn prepare(uid: u32, datasets: &[PathBuf]) -> io::Result<()> {
     setgroups(&[])?;
     umask(Mode::from_bits_truncate(0o022));
-    let plain = [WORK_FOLDER, OUTPUTS_FOLDER, SCRATCH_FOLDER, VOLUMES_FOLDER].map(PathBuf::from);
-    let surroundings =
-        [Surroundings::WORKDIR, Surroundings::OUTPUT, Surroundings::HOME, Surroundings::TEMPORARY];
-    for folder in plain.into_iter().chain(surroundings.map(|name| Path::new(SURROUNDINGS_FOLDER).join(name)))
-    {
-        if folder.exists() {
-            give(&folder, uid)?;
-        }
-    }
+    give_folders(uid)?;
     let pod = std::env::current_dir()?;
     fs::set_permissions(&pod, Permissions::from_mode(0o711))?;
     // Open the folders while they can still be reached.
@@ -66,6 +58,24 @@ pub fn prepare(uid: u32, datasets: &[PathBuf]) -> io::Result<()> {
         fs::create_dir_all(path)?;
         let source = format!("/proc/self/fd/{}", folder.as_raw_fd());
         mount(Some(source.as_str()), path.as_path(), NONE, MsFlags::MS_BIND | MsFlags::MS_REC, NONE)?;
+    }
+    Ok(())
+}
+
+/// Gives a user the folders and volumes of the pod in the current folder. No container may run yet.
+pub(crate) fn give_folders(uid: u32) -> io::Result<()> {
+    let plain = [WORK_FOLDER, OUTPUTS_FOLDER, SCRATCH_FOLDER, VOLUMES_FOLDER].map(PathBuf::from);
+    let surroundings =
+        [Surroundings::WORKDIR, Surroundings::OUTPUT, Surroundings::HOME, Surroundings::TEMPORARY];
+    for folder in plain.into_iter().chain(surroundings.map(|name| Path::new(SURROUNDINGS_FOLDER).join(name)))
+    {
+        if folder.exists() {
+            give(&folder, uid)?;
+        }
+    }
+    // This folder stays root's, and the agent's umask may have closed it.
+    if Path::new(SURROUNDINGS_FOLDER).exists() {
+        fs::set_permissions(SURROUNDINGS_FOLDER, Permissions::from_mode(0o755))?;
     }
     Ok(())
 }

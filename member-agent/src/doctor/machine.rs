@@ -49,7 +49,9 @@ pub async fn examine_machine(
     findings.push(optional("CDI", cdi(&gpus, wanted.images.as_ref()), wanted.images.is_some()));
     let limits = match Enforcement::new(true) {
         Enforcement::Impossible(reason) => Err(reason),
-        Enforcement::Off | Enforcement::Below(_) => Ok("a cgroup is delegated, so they can hold".to_owned()),
+        Enforcement::Off | Enforcement::Protecting(_) | Enforcement::Below(_) => {
+            Ok("a cgroup is delegated, so they can hold".to_owned())
+        }
     };
     findings.push(optional("Limits", limits, wanted.has_limits));
     let images = wanted.images.filter(|_| can_run_images);

@@ -42,6 +42,7 @@ words! {
         NonRoot: "nonRoot",
         Amd64: "amd64",
         Arm64: "arm64",
+        SharedRoot: "sharedRoot",
     }
     CostKind {
         Compute: "compute",

@@ -78,6 +78,7 @@ fn mutants_of_images_are_caught() {
         ("broken_downloads_are_given_up", pulls::a_broken_download_goes_on),
         ("cached_tags_are_not_checked", pulls::a_tag_is_pulled_again_only_when_it_has_moved),
         ("private_images_are_shared", pulls::a_private_image_is_cached_only_for_logins_that_pulled_it),
+        ("teams_get_layers_with_owners", pulls::teams_get_layers_of_their_own),
         ("layers_in_use_are_evicted", pulls::room_is_made_from_the_oldest_unused_image),
     ]);
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use muster_images::{Error, Logins, Registries, Request, Resolver};
+use muster_images::{Error, Logins, Registries, Request, Resolver, Store};
 use tar::EntryType::Regular;
 
 use crate::registry::{ARCHITECTURE, Registry, layer};
@@ -20,6 +20,23 @@ pub async fn a_layer_with_a_wrong_digest_is_not_kept() {
     world.registry.content.lock().unwrap().objects.insert(digests[0].clone(), large(2));
     assert!(world.pull("1").await.is_err_and(|reason| reason.contains("does not match its digest")));
     assert_eq!((world.count("layers"), world.count("incoming")), (0, 0));
+}
+
+#[tokio::test]
+pub async fn teams_get_layers_of_their_own() {
+    let mut world = World::new().await;
+    let earlier = top_layer(&world.push_and_pull("1", &[large(1)]).await.unwrap());
+    let names = world.store.names();
+
+    let folder = world.folder.path().join("images");
+    world.store = Store::open_for_teams(&folder, 1 << 20, registries(&world.registry)).unwrap();
+    assert!(world.store.cached(&world.request("1", None)).is_none() && world.store.names().is_empty());
+    assert_ne!(top_layer(&world.pull("1").await.unwrap()), earlier);
+    assert_eq!(world.store.names(), names);
+
+    world.store = open(&world.folder, registries(&world.registry));
+    assert_eq!(top_layer(&world.store.cached(&world.request("1", None)).unwrap()), earlier);
+    assert_eq!(world.store.names(), names);
 }
 
 #[tokio::test]

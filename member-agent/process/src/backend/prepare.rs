@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::fs::{File, Permissions};
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use muster_backend::error::check_pod_security;
 use muster_backend::folder::system;
 use muster_backend::{BackendError, PodId, PodSpec, team_cache};
+use muster_model::mutant;
 use muster_shim::clock::{Clock, SystemClock};
 use muster_shim::confidential::Confidential;
 use muster_shim::deadline::{Deadline, Due, FenceGrant};
@@ -27,8 +28,6 @@ use crate::{disk, files, surroundings};
 
 /// Open file limit, enough for common training programs. Capped at the current hard limit.
 const OPEN_FILES: u64 = 1 << 20;
-const FULL_CACHE: &str = "the namespace's cache is full, so this pod has an empty one; it is emptied when its pods have ended, and \
-                          teamCache.size in the member's entry sets its size";
 
 /// The place of a pod's processes.
 pub(super) enum Host {
@@ -46,10 +45,12 @@ impl ProcessBackend {
         let (ports, servers) = self.reserve_ports(&mut pod)?;
         let layout = self.layout(&pod, &host);
         let pulled = if let Host::Images(pulled) = host { Some(pulled) } else { None };
-        let cache = self.give_cache(&mut pod, &layout, pulled.as_ref())?;
+        let mut warnings = Vec::new();
+        let cache = self.give_cache(&mut pod, &layout, pulled.as_ref(), &mut warnings)?;
+        let team = self.only_user_of(&pod)?;
         let images = self.images.as_deref().zip(pulled);
-        let images =
-            images.map(|(images, pulled)| InImages::new(images, pulled, &mut pod, &layout, cache.as_deref()));
+        let images = images
+            .map(|(images, pulled)| InImages::new(images, pulled, &mut pod, &layout, cache.as_deref(), team));
         let images = images.transpose()?;
         files::add_to_template(&mut pod, &layout, images.is_some())?;
         let mut plan = match &images {
@@ -57,11 +58,8 @@ impl ProcessBackend {
             None => self.plan_on_machine(&mut pod, &layout)?,
         };
         let pod = &pod;
-        if cache.as_ref().is_some_and(|cache| cache.starts_with(layout.scratch())) {
-            plan.warnings.push(FULL_CACHE.to_owned());
-        }
-        let (warnings, confidential) =
-            (std::mem::take(&mut plan.warnings), std::mem::take(&mut plan.confidential));
+        warnings.append(&mut plan.warnings);
+        let confidential = std::mem::take(&mut plan.confidential);
         if let Ok(dir) = self.folders.existing(&pod.id) {
             self.open.add(&pod.id);
             return Ok(Prepared { dir, warnings, confidential, ports, cpus: pinned_cpus(pod) });
@@ -136,22 +134,51 @@ impl ProcessBackend {
         pod: &mut PodSpec,
         layout: &Layout,
         pulled: Option<&Pulled>,
+        warnings: &mut Vec<String>,
     ) -> Result<Option<PathBuf>, BackendError> {
         if !team_cache::is_wanted(pod) {
             return Ok(None);
         }
-        let shared = self.caches.enter(&pod.id, &pod.identity.namespace, self.user_of(pod)?);
-        let shared =
-            shared.inspect_err(|error| tracing::warn!(pod = %pod.id, %error, "cannot use the cache"));
-        let mut folder = shared.unwrap_or_default().unwrap_or_else(|| layout.scratch().join("cache"));
+        let team = self.only_user_of(pod)?;
+        let user = self.user_of(pod)?;
+        let namespace = &pod.identity.namespace;
+        let migrated = team.map_or(Ok(()), |uid| self.caches.migrate(namespace, uid));
+        let entered = migrated.and_then(|()| self.caches.enter(&pod.id, namespace, user));
+        let folder = entered.unwrap_or_else(|reason| {
+            tracing::warn!(pod = %pod.id, %reason, "the pod gets an empty cache");
+            warnings.push(reason.to_string());
+            layout.scratch().join("cache")
+        });
         std::fs::create_dir_all(&folder).map_err(system("make the pod's cache"))?;
+        let mut announced = folder.clone();
         if let Some((images, pulled)) = self.images.as_ref().zip(pulled) {
-            // A team's images have different users, and one cannot write in another's folders.
-            folder.extend(images.cache_of_user(pod, pulled));
-            open_cache(&folder).map_err(system("open the pod's cache"))?;
+            let part = images.cache_of_user(pod, pulled);
+            if team.is_none() {
+                // A team's images have different users, and one cannot write in another's folders.
+                announced.extend(part);
+                drop_migrated_part(&folder, &announced).map_err(system("empty the pod's cache"))?;
+                open_cache(&folder)
+                    .and_then(|()| open_cache(&announced))
+                    .map_err(system("open the pod's cache"))?;
+            } else {
+                // One id needs no parts. A migrated part keeps its path, which tools have written into its files.
+                announced.extend(part.filter(|part| folder.join(part).symlink_metadata().is_ok()));
+            }
         }
-        team_cache::announce(pod, &folder.to_string_lossy());
+        team_cache::announce(pod, &announced.to_string_lossy());
+        // The whole cache is mounted, because the team could replace a part with a link before the container starts.
         Ok(Some(folder))
+    }
+
+    /// Returns the uid of the pod's namespace, if all its pods run under it, with or without images.
+    fn only_user_of(&self, pod: &PodSpec) -> Result<Option<u32>, BackendError> {
+        if self.images.as_ref().is_some_and(|images| images.have_real_ids()) {
+            return Ok(None);
+        }
+        if mutant!(images_ignore_the_uid_range) {
+            return Ok(None);
+        }
+        self.user_of(pod)
     }
 
     fn user_of(&self, pod: &PodSpec) -> Result<Option<u32>, BackendError> {
@@ -213,7 +240,7 @@ impl ProcessBackend {
     ) -> Result<ContainerSpec, BackendError> {
         let log = if is_single { LOG_FILE.to_owned() } else { format!("{LOG_FILE}-{}", plan.name) };
         Ok(ContainerSpec {
-            cgroup: self.limits.create(pod, &plan.name, plan.limits)?,
+            cgroup: self.limits.create(pod, &plan.name, plan.limits, plan.image.as_ref())?,
             image: plan.image,
             log: PathBuf::from(log),
             name: plan.name,
@@ -239,6 +266,14 @@ pub(super) struct Prepared {
     /// The attempt's reserved ports.
     pub(super) ports: Vec<Port>,
     pub(super) cpus: Option<CpuSet>,
+}
+
+/// Deletes a user's part of a cache if the team's uid has taken it over, and the member has since lost its `uidRange`.
+fn drop_migrated_part(cache: &Path, part: &Path) -> std::io::Result<()> {
+    let team = cache.metadata()?.uid();
+    let is_migrated =
+        team != 0 && part != cache && part.symlink_metadata().is_ok_and(|seen| seen.uid() == team);
+    if is_migrated { muster_shim::file_tree::remove(part) } else { Ok(()) }
 }
 
 /// Lets every user write a cache. The folder of all caches keeps the machine's users out.

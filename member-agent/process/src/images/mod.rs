@@ -9,6 +9,8 @@ mod plan;
 mod pulls;
 mod security;
 
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
@@ -17,10 +19,17 @@ use muster_container::{UserIds, cdi};
 
 pub use muster_images::Registries;
 use muster_images::Store;
+use muster_model::mutant;
+use nix::errno::Errno;
 
 pub use self::devices::check_gpus;
 pub use self::plan::InImages;
 pub use self::pulls::{PULLING, Pulled, Pulls, logins_of};
+
+use crate::users::UidRange;
+
+const NO_IDMAPPED_LAYERS: &str = "all of images.shared is read-only: uidRange needs idmapped layers to keep teams apart there; \
+                                  give the agent Linux 5.19 or newer, user namespaces, and a state folder on ext4, XFS or Btrfs";
 
 /// The `images` of a member's entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,6 +43,8 @@ pub struct ImageSettings {
     pub logins: Option<PathBuf>,
     /// Files and folders of the machine that every container sees at the same path.
     pub shared: Vec<SharedPath>,
+    /// The limit on each container's processes and threads.
+    pub processes_max: u64,
     pub allows_rdma: bool,
     pub cdi_folders: Vec<PathBuf>,
 }
@@ -52,6 +63,7 @@ impl Default for ImageSettings {
             registries: Registries::default(),
             logins: None,
             shared: Vec::new(),
+            processes_max: muster_container::usual_processes_max(),
             allows_rdma: false,
             cdi_folders: cdi::FOLDERS.map(PathBuf::from).into(),
         }
@@ -61,8 +73,61 @@ impl Default for ImageSettings {
 /// A member's means to run images.
 pub struct Images {
     settings: ImageSettings,
-    user_ids: UserIds,
+    owner: Owner,
     pub(crate) pulls: Pulls,
+}
+
+/// The user whom the machine sees behind a container's root.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Owner {
+    /// The agent's own, who is not root.
+    Agent,
+    /// That of the pod's namespace, from `uidRange`.
+    Team,
+    Root,
+    /// Root despite a `uidRange`, because the machine has no idmapped layers.
+    RootForTeams,
+}
+
+impl Owner {
+    /// Tries what the machine permits for the layers in `folder`.
+    fn find(user_ids: UserIds, range: Option<UidRange>, folder: &Path) -> anyhow::Result<Owner> {
+        if user_ids == UserIds::One {
+            return Ok(Owner::Agent);
+        }
+        let Some(range) = range else { return Ok(Owner::Root) };
+        let Err(error) = muster_container::probe_team(folder, range.first) else { return Ok(Owner::Team) };
+        if !is_unsupported(&error) {
+            return Err(error.context(format!("try idmapped layers for uidRange in {}", folder.display())));
+        }
+        tracing::warn!(reason = format!("{error:#}"), "containers run as root, and {NO_IDMAPPED_LAYERS}");
+        Ok(Owner::RootForTeams)
+    }
+
+    fn user_ids(self) -> UserIds {
+        match self {
+            Owner::Agent | Owner::Team => UserIds::One,
+            Owner::Root | Owner::RootForTeams => UserIds::All,
+        }
+    }
+
+    /// Whether containers may write in shared folders. An entry with `uidRange` asks that teams stay apart.
+    fn may_write_shared(self) -> bool {
+        if mutant!(root_writes_shared_folders_of_teams) {
+            return true;
+        }
+        self != Owner::RootForTeams
+    }
+}
+
+/// Whether a failed trial shows that the machine lacks a feature. A passing fault, such as a full disk, must not make
+/// teams root.
+fn is_unsupported(error: &anyhow::Error) -> bool {
+    let of_file = error.downcast_ref::<std::io::Error>().and_then(std::io::Error::raw_os_error);
+    let number = of_file.map(Errno::from_raw).or_else(|| error.downcast_ref().copied());
+    number.is_none_or(|number| {
+        [Errno::EINVAL, Errno::ENOSYS, Errno::EOPNOTSUPP, Errno::EPERM].contains(&number)
+    })
 }
 
 /// Describes how containers would run below `folder`, or names the setting that prevents it.
@@ -85,11 +150,11 @@ impl Images {
         let user = named.map_or_else(|| of_image.to_owned(), |uid| uid.to_string());
         let is_root = ["", "0", "root"].contains(&user.as_str());
         // One name has different numbers in different images, so only a number can share a folder.
-        (self.user_ids == UserIds::All && !is_root).then(|| team_cache::folder_of(user.parse().ok(), program))
+        (self.owner != Owner::Agent && !is_root).then(|| team_cache::folder_of(user.parse().ok(), program))
     }
 
     /// Fails if the machine cannot run containers. Their commands must not run on the machine instead.
-    pub fn open(settings: ImageSettings, state: &Path) -> anyhow::Result<Images> {
+    pub fn open(settings: ImageSettings, state: &Path, range: Option<UidRange>) -> anyhow::Result<Images> {
         let user_ids = muster_container::probe(state)?;
         let state = state.canonicalize()?;
         for SharedPath { path, .. } in &settings.shared {
@@ -105,8 +170,20 @@ impl Images {
         let disk = nix::sys::statvfs::statvfs(&state)?;
         let bytes_max =
             settings.cache_bytes.unwrap_or(disk.blocks().saturating_mul(disk.fragment_size()) / 2);
-        let store = Store::open(&state.join("images"), bytes_max, settings.registries.clone(), user_ids)?;
-        Ok(Images { pulls: Pulls::new(store, settings.logins.clone()), settings, user_ids })
+        let folder = state.join("images");
+        DirBuilder::new().recursive(true).mode(0o700).create(&folder)?;
+        let owner = Owner::find(user_ids, range, &folder)?;
+        let registries = settings.registries.clone();
+        let store = match owner {
+            Owner::Team => Store::open_for_teams(&folder, bytes_max, registries)?,
+            _ => Store::open(&folder, bytes_max, registries, user_ids)?,
+        };
+        Ok(Images { pulls: Pulls::new(store, settings.logins.clone()), settings, owner })
+    }
+
+    /// Whether containers have the machine's own user ids, root's among them.
+    pub(crate) fn have_real_ids(&self) -> bool {
+        self.owner.user_ids() == UserIds::All
     }
 
     /// Whether a pod runs in its images, and not on the machine.

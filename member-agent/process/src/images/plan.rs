@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use muster_backend::{BackendError, PodSpec, RefusalReason};
 use muster_container::cdi::Edits;
-use muster_container::{Container, Mount, Root, Source, UserIds};
+use muster_container::{Container, Mount, Root, Source};
 use muster_images::Image;
 use muster_model::{Surroundings, variable};
 use muster_shim::spec::{MountSpec, Sandbox, VOLUMES_FOLDER};
@@ -13,7 +13,7 @@ use serde_json::json;
 
 use super::pulls::Pulled;
 use super::security::Security;
-use super::{Images, devices};
+use super::{Images, NO_IDMAPPED_LAYERS, devices};
 use crate::container_plan::ContainerPlan;
 use crate::fields::{Fields, refuse};
 use crate::hosts;
@@ -36,6 +36,8 @@ pub struct InImages<'a> {
     of_program: Vec<Mount>,
     /// Those of them that its user owns.
     owned: Vec<PathBuf>,
+    /// The uid of the pod's namespace, if its containers get it.
+    team: Option<u32>,
 }
 
 impl<'a> InImages<'a> {
@@ -46,6 +48,7 @@ impl<'a> InImages<'a> {
         pod: &mut PodSpec,
         layout: &'a Layout,
         cache: Option<&Path>,
+        team: Option<u32>,
     ) -> Result<InImages<'a>, BackendError> {
         let shared_memory =
             json!({"name": "muster-shm", "emptyDir": {"medium": "Memory", "sizeLimit": SHARED_MEMORY}});
@@ -71,7 +74,7 @@ impl<'a> InImages<'a> {
         of_program.extend(unmoved.chain(cache).map(|path| same_path(path, false)));
         let owned = owned.iter().map(|folder| layout.shown(folder)).collect();
         let devices = devices::of(pod, &images.settings)?;
-        let mut all = InImages { images, pulled, devices, layout, of_program, owned };
+        let mut all = InImages { images, pulled, devices, layout, of_program, owned, team };
         all.place_checkpoint(pod);
         Ok(all)
     }
@@ -101,12 +104,22 @@ impl<'a> InImages<'a> {
         Path::new("/").join(image.config.working_dir.as_deref().unwrap_or_default())
     }
 
-    pub fn warnings(&self) -> &[String] {
-        &self.pulled.warnings
+    pub fn warnings(&self) -> Vec<String> {
+        let mut warnings = self.pulled.warnings.clone();
+        let has_writable = self.images.settings.shared.iter().any(|shared| shared.is_writable);
+        if has_writable && !self.images.owner.may_write_shared() {
+            warnings.push(NO_IDMAPPED_LAYERS.to_owned());
+        }
+        warnings
+    }
+
+    fn shared(&self) -> impl Iterator<Item = Mount> {
+        let may_write = self.images.owner.may_write_shared();
+        self.images.settings.shared.iter().map(move |it| same_path(&it.path, !(it.is_writable && may_write)))
     }
 
     pub fn sandbox(&self, pod: &PodSpec, spec: &Fields<'_>) -> Result<Sandbox, BackendError> {
-        let has_groups = self.images.user_ids == UserIds::All;
+        let has_groups = self.images.have_real_ids();
         let volume_group = Security::of(&[spec])?.id("fsGroup")?.filter(|_| has_groups);
         Ok(Sandbox { hostname: hosts::hostname(pod), volume_group })
     }
@@ -141,21 +154,23 @@ impl<'a> InImages<'a> {
 
         let mut mounts: Vec<Mount> = plan.mounts.drain(..).map(|mount| self.of_volume(mount)).collect();
         mounts.extend(pod.data.iter().map(|data| same_path(&data.files, true)));
-        mounts.extend(self.images.settings.shared.iter().map(|it| same_path(&it.path, !it.is_writable)));
+        mounts.extend(self.shared());
         mounts.extend(self.of_program.iter().filter(|_| is_program).cloned());
         warnings.extend(lost_checkpoints(&plan.env, &mounts));
 
         let security = Security::of(&[container, spec])?;
         let mut user = security.user(&image.config)?;
         user.more_groups.extend(&self.devices.additional_gids);
-        let user_ids = self.images.user_ids;
+        let user_ids = self.images.owner.user_ids();
         plan.image = Some(Container {
             root: Root { is_read_only: security.is_root_read_only(), ..image.root.clone() },
             mounts,
             devices: self.devices.clone(),
             user_ids,
+            team: self.team,
             user,
             privileges: security.privileges(user_ids, warnings)?,
+            processes_max: Some(self.images.settings.processes_max),
             spare_home: shown(self.layout.home()),
             owned: if is_program { self.owned.clone() } else { Vec::new() },
         });

@@ -44,6 +44,8 @@ pub enum Capability {
     Amd64,
     /// Its Nodes have 64-bit Arm processors.
     Arm64,
+    /// It has run the pods of several namespaces as its machine's root. `muster status` warns of that.
+    SharedRoot,
 }
 
 /// A set of capabilities. It keeps the bits of newer agents.
