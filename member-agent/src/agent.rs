@@ -38,7 +38,7 @@ use self::found::{found, placed, watch_capacity};
 use self::measure::Measuring;
 use self::node_faults::NodeFaults;
 use crate::answers::Answers;
-use crate::config::{AgentConfig, BadFlag, OnShutdown, UnusableFolder};
+use crate::config::{AgentConfig, BadFlag, LeaseLost, UnusableFolder};
 use crate::data::{DataFolder, Datasets};
 use crate::events::{Events, Heard, Inbox, News};
 use crate::execs::Execs;
@@ -67,7 +67,6 @@ const TICK: Duration = Duration::from_millis(100);
 const GUEST_TICK: Duration = Duration::from_millis(500);
 /// Nothing restarts an agent on a login node, so it outwaits a full home quota.
 const GUEST_PATIENCE: Duration = Duration::from_secs(7 * 86_400);
-const TURN_OVER: &str = "the Lease muster-agent was not renewed in time";
 /// Grace period for pods when the agent shuts down.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 /// After the grace: time for SIGKILL to be seen.
@@ -101,7 +100,7 @@ async fn work_when_elected(config: AgentConfig, shutdown: CancellationToken) -> 
     metrics.set_obstacle(STARTING);
     let ended = tokio::select! {
         biased;
-        () = turn.hold(taken) => return Err(anyhow!("another agent of this member takes over: {TURN_OVER}")),
+        () = turn.hold(taken) => return Err(LeaseLost.into()),
         ended = Box::pin(work(config, metrics, shutdown)) => ended,
     };
     turn.release().await;
@@ -169,10 +168,7 @@ async fn work(config: AgentConfig, metrics: Metrics, shutdown: CancellationToken
     tasks.extend(config.entry.clone().map(|entry| declare(entry, addresses.all(), tls.clone(), seed)));
     let renewal = Renewal { folder, name: member, credentials, tls, addresses, faults, asked: renew, events };
     tasks.spawn(renewal.run(identity));
-    let result = match config.on_shutdown {
-        OnShutdown::StopPods => agent.run(inbox, shutdown).await,
-        OnShutdown::LeavePods => agent.run_and_leave_pods(inbox, shutdown).await,
-    };
+    let result = agent.run_until_shutdown(inbox, shutdown, &config).await;
     tasks.shutdown().await;
     result
 }
@@ -308,7 +304,7 @@ impl Agent {
                 },
                 _ = tick.tick() => {
                     self.follow_faults()?;
-                    self.follow_images()?;
+                    self.follow_backend()?;
                     self.step(Input::Tick)?;
                     self.measure();
                     self.release_crashes()?;

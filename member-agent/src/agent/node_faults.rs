@@ -8,7 +8,7 @@ use muster_backend as backend;
 use muster_backend::Backend;
 use muster_chaos_inject::{ActiveFault, Effects};
 use muster_member_machine::{EndReason, Input, PodEnd, PodId, PodState, PodView};
-use muster_model::{CapacityChange, EndCause, Epoch, FaultKind};
+use muster_model::{Capability, CapacityChange, EndCause, Epoch, FaultKind};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
@@ -73,14 +73,18 @@ impl Agent {
     pub(super) fn change_capacity(&mut self, capacity: Option<CapacityChange>) -> anyhow::Result<()> {
         self.capacity = capacity.unwrap_or_else(|| self.capacity.clone());
         *std::sync::Arc::make_mut(&mut self.capacity.hardware).images = self.backend.cached_images();
+        let is_root_shared = self.backend.capabilities().has(Capability::SharedRoot);
+        *self.capacity.capabilities = self.capacity.capabilities.with(Capability::SharedRoot, is_root_shared);
         let mut left = self.notice.iter().fold(self.capacity.clone(), CapacityChange::under_notice);
         self.add_exporter_signals(&mut left);
         self.step(Input::CapacityChanged(self.node_faults.damage.apply(left)))
     }
 
-    /// Tells the hub when an image was pulled or deleted.
-    pub(super) fn follow_images(&mut self) -> anyhow::Result<()> {
-        if *self.capacity.hardware.images == self.backend.cached_images() {
+    /// Tells the hub when an image was pulled or deleted, or when a second team has come to share root.
+    pub(super) fn follow_backend(&mut self) -> anyhow::Result<()> {
+        let has_same_images = *self.capacity.hardware.images == self.backend.cached_images();
+        let is_root_shared = self.backend.capabilities().has(Capability::SharedRoot);
+        if has_same_images && is_root_shared == self.capacity.capabilities.has(Capability::SharedRoot) {
             return Ok(());
         }
         self.change_capacity(None)
