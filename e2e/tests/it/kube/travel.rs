@@ -61,7 +61,7 @@ async fn files_travel_while_agents_and_replicas_are_killed() {
         a_command_brings_private_results_back(&world, "process", LAB, IMAGE).boxed_local(),
         a_command_brings_private_results_back(&world, "root", CLUSTER, IMAGE).boxed_local(),
         a_command_brings_private_results_back(&world, "user", CLUSTER, USER).boxed_local(),
-        a_command_without_outputs_stores_nothing(&world).boxed_local(),
+        a_command_without_outputs_stores_only_its_log(&world).boxed_local(),
         a_deleted_pod_leaves_outputs(&world).boxed_local(),
         a_stopped_pod_with_a_fence_leaves_outputs(&world).boxed_local(),
     ];
@@ -84,12 +84,14 @@ async fn a_command_brings_private_results_back(world: &World, name: &str, member
     assert!(!world.path("project/written").exists());
 }
 
-async fn a_command_without_outputs_stores_nothing(world: &World) {
+async fn a_command_without_outputs_stores_only_its_log(world: &World) {
     let said =
         succeeded(world.run("plain", &format!("--region {CLUSTER} --image {IMAGE}"), "echo done")).await;
     assert_eq!(said, "done\n");
     let list = succeeded(world.muster("outputs job/plain -o json")).await;
-    assert!(!list.contains("tree"), "{list}");
+    let list: serde_json::Value = serde_json::from_str(&list).unwrap();
+    assert_eq!(list["items"], json!([]), "{list}");
+    assert_eq!(list["extras"][0]["part"], "log", "{list}");
 }
 
 async fn a_deleted_pod_leaves_outputs(world: &World) {
