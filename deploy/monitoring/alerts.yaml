@@ -52,12 +52,14 @@ groups:
       summary: "Clients keep sending requests without rights or credentials."
       runbook: "`muster audit tail` shows the denied users."
   - alert: MusterDiskLow
-    expr: muster_disk_available_bytes / muster_disk_size_bytes < 0.1
-    for: 5m
+    expr: |-
+      muster_disk_available_bytes / muster_disk_size_bytes < 0.1
+      or (muster_disk_available_bytes / muster_disk_size_bytes and on (instance) muster_supply_low{kind="disk"} == 1)
+    for: 1m
     labels: {severity: critical}
     annotations:
       summary: "Replica {{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk left."
-      runbook: "Enlarge the disk, or remove datasets and outputs. A replica stops when it cannot write its log."
+      runbook: "Enlarge the disk, or remove datasets and outputs. A replica takes no files below store.reserveMib, and stops when it cannot write its log."
   - alert: MusterClockOff
     expr: muster_clock_off_seconds > 2
     for: 5m
@@ -99,6 +101,74 @@ groups:
     annotations:
       summary: "A metric has passed its limit of series, so sums over it are too low."
       runbook: "Delete unused namespaces, queues, Budgets or Notifiers."
+  # These rules take the minimum, because a replica may not have seen the certificate that replaced an old one.
+  - alert: MusterCredentialExpires
+    expr: |-
+      min by (kind, namespace, name) (
+        muster_supply_low{kind=~"admin-certificate|user-certificate|token|model-key"}
+      ) == 1
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "A credential of the kind {{ $labels.kind }} expires soon, or has expired."
+      runbook: "`muster status` names its user, and the commands that replace or revoke it."
+  - alert: MusterCertificateNotRenewed
+    expr: |-
+      min by (kind, namespace, name) (
+        muster_supply_low{kind=~"gateway-certificate|gateway-tls|replica-certificate|member-certificate"}
+      ) == 1
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "The {{ $labels.kind }} of {{ $labels.name }} should have been renewed by now."
+      runbook: "Check that its process runs and reaches the hub. `muster status` has the date and the remedy."
+  - alert: MusterAuthorityExpires
+    expr: |-
+      min by (kind, namespace, name) (
+        muster_supply_low{kind="authority"}
+      ) == 1
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "The hub's certificate authority expires within 90 days."
+      runbook: "Run `muster ca rotate`, and give users and gateways new kubeconfigs."
+  - alert: MusterPricesExpire
+    expr: |-
+      min by (kind, namespace, name) (
+        muster_supply_low{kind="prices"}
+      ) == 1
+    for: 5m
+    labels: {severity: info}
+    annotations:
+      summary: "Prices of PriceBook {{ $labels.name }} are stale, or will be soon."
+      runbook: "Import a newer list with `muster prices import`, or check the feed."
+  - alert: MusterBackupOld
+    expr: |-
+      min by (kind, namespace, name) (
+        muster_supply_low{kind="backup"}
+      ) == 1
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: "The last scheduled backup is missing or incomplete."
+      runbook: "`muster status` shows the failure. Run `muster backup` until it is corrected."
+  - alert: MusterHubFills
+    expr: |-
+      min by (kind, namespace, name) (
+        muster_supply_low{kind=~"store|pods"}
+      ) == 1
+    for: 1m
+    labels: {severity: warning}
+    annotations:
+      summary: "The hub's limit on its {{ $labels.kind }} is 80 % used."
+      runbook: "Free room with `muster store` or raise store.maxMib; or delete finished Pods."
+  - alert: MusterBackupsNotScheduled
+    expr: max(muster_raft_is_leader) == 1 unless count(muster_backup_timestamp_seconds)
+    for: 2h
+    labels: {severity: info}
+    annotations:
+      summary: "The hub takes no backups by itself."
+      runbook: "Add `backups` to the configuration of every replica; see docs/operate/backup.md."
 - name: muster-fleet
   rules:
   - alert: MusterMemberOutOfContact
@@ -175,6 +245,16 @@ groups:
     annotations:
       summary: "Jobs of {{ $labels.namespace }} cannot start: {{ $labels.reason }}."
       runbook: "`muster why` names the change to the job or its queue."
+  - alert: MusterQuotaLow
+    expr: |-
+      min by (kind, namespace, name) (
+        muster_supply_low{kind=~"store-quota|resource-quota|model-versions"}
+      ) == 1
+    for: 1m
+    labels: {severity: info}
+    annotations:
+      summary: "{{ $labels.namespace }} uses 80 % of its {{ $labels.kind }}."
+      runbook: "`muster status -n {{ $labels.namespace }}` names the limit and the remedy."
   - alert: MusterBudgetLow
     expr: |-
       max by (namespace, budget) (

@@ -123,6 +123,64 @@ tests:
     exp_samples:
     - {labels: '{alertname="MusterBudgetExhausted"}', value: 1}
 
+- name: each kind of supply has its alert
+  interval: 1m
+  input_series:
+  - {series: 'muster_supply_low{kind="admin-certificate"}', values: 0x10 1x10}
+  - {series: 'muster_supply_low{kind="user-certificate"}', values: 0x10 1x10}
+  - {series: 'muster_supply_low{kind="token"}', values: 0x10 1x10}
+  - {series: 'muster_supply_low{kind="model-key"}', values: 0x10 1x10}
+  - {series: 'muster_supply_low{kind="gateway-certificate"}', values: 0x10 1x10}
+  - {series: 'muster_supply_low{kind="gateway-tls"}', values: 0x10 1x10}
+  - {series: 'muster_supply_low{kind="replica-certificate"}', values: 0x10 1x10}
+  - {series: 'muster_supply_low{kind="member-certificate"}', values: 0x10 1x10}
+  - {series: 'muster_supply_low{kind="authority"}', values: 0x10 1x10}
+  - {series: 'muster_supply_low{kind="prices"}', values: 0x10 1x10}
+  - {series: 'muster_supply_low{kind="backup"}', values: 0x10 1x10}
+  - {series: 'muster_supply_low{kind="store"}', values: 0x10 1x10}
+  - {series: 'muster_supply_low{kind="pods"}', values: 0x10 1x10}
+  - {series: 'muster_supply_low{kind="store-quota"}', values: 0x10 1x10}
+  - {series: 'muster_supply_low{kind="resource-quota"}', values: 0x10 1x10}
+  - {series: 'muster_supply_low{kind="model-versions"}', values: 0x10 1x10}
+  promql_expr_test:
+  - {expr: ALERTS, eval_time: 10m, exp_samples: []}
+  - expr: count by (alertname) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples:
+    - {labels: '{alertname="MusterCredentialExpires"}', value: 4}
+    - {labels: '{alertname="MusterCertificateNotRenewed"}', value: 4}
+    - {labels: '{alertname="MusterAuthorityExpires"}', value: 1}
+    - {labels: '{alertname="MusterPricesExpire"}', value: 1}
+    - {labels: '{alertname="MusterBackupOld"}', value: 1}
+    - {labels: '{alertname="MusterHubFills"}', value: 2}
+    - {labels: '{alertname="MusterQuotaLow"}', value: 3}
+
+- name: a small disk is low near its reserve, and a replaced certificate is not
+  interval: 1m
+  input_series:
+  - {series: 'muster_disk_size_bytes{instance="a"}', values: 8000x10}
+  - {series: 'muster_disk_available_bytes{instance="a"}', values: 2500x10}
+  - {series: 'muster_supply_low{instance="a",kind="disk",name="hub-1"}', values: 1x10}
+  - {series: 'muster_supply_low{instance="a",kind="admin-certificate"}', values: 1x10}
+  - {series: 'muster_supply_low{instance="b",kind="admin-certificate"}', values: 0x10}
+  promql_expr_test:
+  - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+    eval_time: 10m
+    exp_samples:
+    - {labels: '{alertname="MusterDiskLow",instance="a"}', value: 1}
+
+- name: a hub is reported after two hours without a schedule of backups
+  interval: 5m
+  input_series:
+  - {series: muster_raft_is_leader, values: 1x30}
+  - {series: muster_backup_timestamp_seconds, values: _x26 7x4}
+  promql_expr_test:
+  - expr: count by (alertname) (ALERTS{alertstate="firing"})
+    eval_time: 125m
+    exp_samples:
+    - {labels: '{alertname="MusterBackupsNotScheduled"}', value: 1}
+  - {expr: ALERTS, eval_time: 135m, exp_samples: []}
+
 - name: a change of leader does not restart the wait of an alert
   interval: 1m
   input_series:

@@ -212,8 +212,9 @@ async fn rules_and_reference_name_served_metrics(prometheus: &Prometheus) {
     let in_rules: String =
         alerts().iter().map(|rule| format!("{} ", rule["expr"].as_str().unwrap())).collect();
     let mut served = names_in(&series.to_string());
-    // These have series only with a bucket or with lost files, so their declaration must do.
-    let conditional = names_in("muster_store_bucket_up muster_store_unreadable_tree");
+    // These have series only with a bucket, lost files or backups, so their declaration must do.
+    let conditional =
+        names_in("muster_store_bucket_up muster_store_unreadable_tree muster_backup_timestamp_seconds");
     served.extend(&conditional & &names_in(&declared.to_string()));
     let missing = &names_in(&in_rules) - &served;
     assert!(missing.is_empty(), "rules read {missing:?}");

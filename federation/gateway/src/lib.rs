@@ -31,6 +31,7 @@ mod service;
 mod sockets;
 mod tally;
 mod tunnels;
+mod validity;
 mod visit;
 mod websocket;
 
@@ -38,3 +39,4 @@ pub use balancer::{Balancer, Candidate};
 pub use config::{Config, Hub, HubError, Listeners};
 pub use prefixes::{Prefix, Prefixes};
 pub use run::run;
+pub use validity::Validity;

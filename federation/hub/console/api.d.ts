@@ -13,7 +13,7 @@ export type Authorities = { authorities: Array<string>; issuing: string; phase: 
 export type Batch = { requests: Array<BatchedRequest> };
 export type BatchAnswers = { answers: Array<BatchedAnswer> };
 export type BatchedAnswer = { body: string; code: number; warnings: Array<string> };
-export type BatchedRequest = { body?: string; method: string; path: string };
+export type BatchedRequest = { body?: string; idempotencyKey?: string | null; method: string; path: string };
 export type BudgetAccount = { forecast: string; hourly: string; limit: string; name: string; namespace: string; resetsAt: string; runsOutAt: string | null; spent: string; state: string };
 export type BudgetList = { budgets: Array<BudgetAccount> };
 export type Caller = { forModels?: boolean; service: string; token: string };
@@ -73,6 +73,7 @@ export type GameDayStep = { afterSeconds: number; effect: string; forSeconds: nu
 export type Gap = { from: number; to: number };
 export type GatewayReport = { isFirst: boolean; services: { [key: string]: ServiceLoad }; spec: GatewaySpec };
 export type GatewaySpec = { pin: string; startedMs: number; tunnel: string; url: string };
+export type GatewayTls = { endsMs: number; startsMs: number };
 export type GpuCounts = { busy: number; closed: number; free: number; idle: number; idleHourly: string; percent: number | null; reserved: number; total: number; unmeasured: number; unreachable: number };
 export type GpuUsage = { free: number; model: string; total: number; used: number };
 export type Hang = { count: number; pods: Array<HungPod>; time: string };
@@ -178,7 +179,7 @@ export type RemoveReplica = { force?: boolean };
 export type RenewRequest = { request: string };
 export type Replica = { applied: number | null; clockOffMs: number | null; commit?: string | null; committed: number | null; digest: string | null; featureLevel?: number | null; lastBackup?: string | null; name: string; role: string; version?: string | null; warnings?: Array<string>; [key: string]: unknown };
 export type ReplicaAddresses = { agents: string; api: string; raft: string };
-export type ReplicaBacklog = { hasWrongClock: boolean; historyGaps: number; id: number; trees: number; unverifiedTrees: number };
+export type ReplicaBacklog = { hasWrongClock: boolean; historyGaps: number; id: number; roomBytes: number; trees: number; unverifiedTrees: number };
 export type ReplicaCheck = { audit: ChainCheck; ledger: ChainCheck; name: string; [key: string]: unknown };
 export type ReplicaFiles = { authority: string; config: unknown; keys: string };
 export type ReplicaIdentity = { authorities: Array<string>; issuer: string; keys: Array<string>; name: string };
@@ -224,6 +225,8 @@ export type StoreUse = { items: Array<StoreItem>; omitted: number; quotaBytes: n
 export type StoredTree = { bytes: number; expires: string; inBucket: boolean; name: string; root: string };
 export type Success = { status: string };
 export type SuccessStatus = { apiVersion: string; kind: string; metadata: Empty; status: string };
+export type Supply = { endsMs?: number | null; kind: string; name: string; namespace: string; usedPercent?: number | null; warning?: string | null };
+export type SupplyList = { supplies: Array<Supply> };
 export type TeamUsage = { gpus: GpuCounts; hourly: string; namespace: string; running: number; waiting: number };
 export type TemplateList = { templates: Array<JobTemplate> };
 export type TokenBatch = { closedMs: number; sequence: number; startedMs: number; uses: Array<TokenUse> };
@@ -283,7 +286,9 @@ export type Routes = {
   RUN_GAME_DAY: { method: "POST"; path: "/muster/v1/gamedays/{name}/run"; query: Record<string, never>; request: PlanHashRequest; answer: Success };
   GAME_DAY_RUNS: { method: "GET"; path: "/muster/v1/gamedays/{name}/runs"; query: Record<string, never>; request: undefined; answer: GameDayRuns };
   REVIEW_CALLERS: { method: "POST"; path: "/muster/v1/gateways/{name}/callers"; query: Record<string, never>; request: CallerReview; answer: CallerVerdicts };
+  RENEW_GATEWAY: { method: "POST"; path: "/muster/v1/gateways/{name}/certificate"; query: Record<string, never>; request: RenewRequest; answer: Login };
   REPORT_GATEWAY: { method: "POST"; path: "/muster/v1/gateways/{name}/report"; query: Record<string, never>; request: GatewayReport; answer: RouteTable };
+  REPORT_GATEWAY_TLS: { method: "POST"; path: "/muster/v1/gateways/{name}/tls"; query: Record<string, never>; request: GatewayTls; answer: Empty };
   COUNT_TOKENS: { method: "POST"; path: "/muster/v1/gateways/{name}/tokens"; query: Record<string, never>; request: TokenBatch; answer: Empty };
   SEGMENTS: { method: "GET"; path: "/muster/v1/history/{stream}"; query: { from?: number | null; to?: number | null }; request: undefined; answer: SegmentList };
   SEGMENT: { method: "GET"; path: "/muster/v1/history/{stream}/{segment}"; query: { bytes?: number | null }; request: undefined; answer: unknown };
@@ -355,6 +360,7 @@ export type Routes = {
   LOG_OUT: { method: "DELETE"; path: "/muster/v1/session"; query: Record<string, never>; request: undefined; answer: Success };
   SESSION: { method: "GET"; path: "/muster/v1/session"; query: Record<string, never>; request: undefined; answer: Session };
   LOG_IN: { method: "POST"; path: "/muster/v1/session"; query: Record<string, never>; request: LoginRequest; answer: Session };
+  SUPPLIES: { method: "GET"; path: "/muster/v1/supplies"; query: Record<string, never>; request: undefined; answer: SupplyList };
   TOKENS: { method: "GET"; path: "/muster/v1/tokens"; query: { by?: string | null; namespace?: string | null; since?: string | null; until?: string | null }; request: undefined; answer: TokenReport };
   TOP: { method: "GET"; path: "/muster/v1/top"; query: { namespace?: string | null }; request: undefined; answer: Top };
   UPGRADE: { method: "GET"; path: "/muster/v1/upgrade"; query: Record<string, never>; request: undefined; answer: Upgrade };

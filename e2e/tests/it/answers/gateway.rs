@@ -1,5 +1,7 @@
 //! The scenario of gateways: a report, a review of callers, the list of Services, tokens and keys.
 
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
 use muster_e2e::local::web;
 use serde_json::{Value, json};
 
@@ -30,5 +32,13 @@ async fn answers_about_services_keep_their_fields() {
     assert_eq!(recorder.get("tokens").await["rows"][0]["promptTokens"], 9);
     recorder.post("modelkeys", &json!({"ttlSeconds": 60})).await;
     recorder.verb("auth key").await;
+    recorder.post("gateways/local/tls", &json!({"startsMs": 0, "endsMs": now})).await;
+    recorder.get("supplies").await;
+    recorder.become_user("gate", "system:muster:gateways").await;
+    let key = rcgen::KeyPair::generate().unwrap();
+    let request = rcgen::CertificateParams::default().serialize_request(&key).unwrap();
+    recorder
+        .post("gateways/local/certificate", &json!({"request": BASE64_STANDARD.encode(request.der())}))
+        .await;
     recorder.finish("gateway");
 }

@@ -7,7 +7,7 @@ use std::process::{Output, Stdio};
 use std::time::{Duration, Instant};
 
 use http::Method;
-use muster::client::Api;
+use muster::client::{Api, Kubeconfig};
 use muster_e2e::local::{Federation, Options, muster_exe};
 use serde_json::Value;
 use tempfile::TempDir;
@@ -54,6 +54,13 @@ impl Recorder {
     /// Returns the path of a file in the working folder of the verbs.
     pub fn path(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
+    }
+
+    /// Sends all further requests of routes as a new user of this group.
+    pub async fn become_user(&mut self, user: &str, group: &str) {
+        let made = self.muster(&format!("user add {user} --group {group}")).await;
+        let kubeconfig = Kubeconfig::parse(&String::from_utf8_lossy(&made.stdout)).unwrap();
+        self.api = Api::new(&kubeconfig.target(None).unwrap()).unwrap();
     }
 
     /// Sends all further requests of routes to the replica of this kubeconfig context.

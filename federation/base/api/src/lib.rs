@@ -49,6 +49,7 @@ mod route;
 pub mod routes;
 pub mod sessions;
 pub mod store;
+pub mod supplies;
 pub mod tokens;
 pub mod url;
 pub mod users;

@@ -46,6 +46,7 @@ use crate::replicas::{OwnReplica, ReplicaList, Upgrade};
 use crate::route::Route;
 use crate::sessions::{LoginCode, LoginRequest, Session};
 use crate::store::{StoreQuery, StoreUse};
+use crate::supplies::{GatewayTls, SupplyList};
 use crate::tokens::{TokenBatch, TokenQuery, TokenReport};
 use crate::users::{
     CredentialList, IssueRequest, IssuedCredential, IssuedKey, KeyRequest, Login, OidcProvider, RenewRequest,
@@ -193,6 +194,10 @@ routes! {
     REVIEW_CALLERS: POST "/muster/v1/gateways/{name}/callers", (), CallerReview => OK CallerVerdicts;
     /// Takes the tokens that a gateway has counted.
     COUNT_TOKENS: POST "/muster/v1/gateways/{name}/tokens", (), TokenBatch => OK Empty;
+    /// Renews the certificate with which a gateway asks.
+    RENEW_GATEWAY: POST "/muster/v1/gateways/{name}/certificate", (), RenewRequest => CREATED Login;
+    /// Takes the dates of the certificate that a gateway shows to its callers.
+    REPORT_GATEWAY_TLS: POST "/muster/v1/gateways/{name}/tls", (), GatewayTls => OK Empty;
     /// Sums the tokens of language models, with their cost.
     TOKENS: GET "/muster/v1/tokens", TokenQuery, () => OK TokenReport;
     /// Issues a key with which the user can only call models.
@@ -247,6 +252,8 @@ routes! {
     SEGMENT: GET "/muster/v1/history/{stream}/{segment}", SegmentQuery, () => OK Binary;
     /// Returns the whole state as a file.
     BACKUP: GET "/muster/v1/backup", BackupQuery, () => OK Binary;
+    /// Lists the things that expire or fill.
+    SUPPLIES: GET "/muster/v1/supplies", (), () => OK SupplyList;
     /// Shows the status of all replicas.
     REPLICAS: GET "/muster/v1/replicas", (), () => OK ReplicaList;
     /// Shows the status of the answering replica.

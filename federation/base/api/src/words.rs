@@ -84,6 +84,14 @@ fn open_set(known: &[&str]) -> Schema {
 }
 
 words! {
+    /// A kind of thing that expires or fills.
+    SupplyKind {
+        AdminCertificate: "admin-certificate", UserCertificate: "user-certificate", Token: "token", ModelKey: "model-key",
+        GatewayCertificate: "gateway-certificate", GatewayTls: "gateway-tls", ReplicaCertificate: "replica-certificate",
+        MemberCertificate: "member-certificate", Authority: "authority", Prices: "prices", Backup: "backup",
+        Disk: "disk", Store: "store", StoreQuota: "store-quota", ResourceQuota: "resource-quota", Budget: "budget",
+        ModelVersions: "model-versions", Pods: "pods",
+    }
     /// When a planned job can start.
     Verdict { Now: "now", Wait: "wait", Never: "never" }
     /// The phase of a job in its explanation. It is `Unknown` while its members are out of contact.

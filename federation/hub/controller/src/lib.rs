@@ -7,6 +7,7 @@
 //!   replica                              starts everything; the raft port and the ops port
 //!   api, agents                          the ports for users and for members
 //!   leading, upkeep                      drive the pure leader; background tasks
+//!   supplies                             all that expires or fills
 //!   members, chaos, terraform, pricing   sessions and mirrors; faults; burst members; price feeds
 //!   store                                the packs of the file store
 //!   hub, backup                          propose, read and watch the replicated state
@@ -34,6 +35,7 @@ mod random;
 mod replica;
 pub mod secrets;
 mod store;
+mod supplies;
 mod terraform;
 mod upkeep;
 

@@ -7,9 +7,10 @@ use muster_api::common::Success;
 use muster_api::users::{Credential, CredentialList, IssueRequest, UserRequest};
 use muster_api::{Route, routes};
 use muster_controller::recovery::{self, RECOVERY_USER};
-use muster_kubeapi::access::INITIAL_ADMIN;
+use muster_kubeapi::access::{INITIAL_ADMIN, INSTALLED_GATEWAY};
 use muster_model::DurationMs;
 
+use crate::client::with_replicas;
 use crate::controller::ReplicaArgs;
 use crate::exit::{Exit, Failure};
 use crate::verbs::access::kubeconfig::{NewKey, OutArgs, Person, kubeconfig, kubeconfig_of};
@@ -155,9 +156,12 @@ async fn revoke(args: RevokeArgs) -> anyhow::Result<Exit> {
     if chosen.is_empty() {
         return Err(Failure::negative(format!("{which:?} is not in `muster user list`; {unlisted}")).into());
     }
-    for Credential { id, r#type: form, user, .. } in chosen {
+    for Credential { id, r#type: form, user, .. } in &chosen {
         api.call(&routes::REVOKE_CREDENTIAL).name(id).ask().await?;
         screen::print(&screen::harmless_lines(&format!("{form} {id} of {user} revoked\n")))?;
+    }
+    if chosen.iter().any(|credential| credential.user == INSTALLED_GATEWAY) {
+        screen::warn(&format!("its first certificate works and renews until its own date; {unlisted}"));
     }
     if which == INITIAL_ADMIN {
         screen::warn(&format!("the initial certificate still works; {unlisted}"));
@@ -177,5 +181,6 @@ fn recover(args: &RecoverArgs) -> anyhow::Result<Exit> {
     let made = recovery::recover(&config, &request).map_err(|error| Failure::state(format!("{error:#}")))?;
     let server = format!("https://{}", config.own().expect("a checked configuration names its replica").api);
     let person = Person { user: RECOVERY_USER, certificate: &made.certificate, key: &key };
-    args.out.write(&kubeconfig_of(&server, "default", &made.authorities, &person))
+    let replicas: Vec<_> = config.replicas.iter().map(|replica| format!("https://{}", replica.api)).collect();
+    args.out.write(&with_replicas(kubeconfig_of(&server, "default", &made.authorities, &person), &replicas))
 }

@@ -4,6 +4,7 @@ pub mod checkpoint;
 pub mod dataset;
 pub mod files;
 pub mod gateway;
+mod gateway_login;
 pub mod model;
 pub mod output_list;
 pub mod serve;

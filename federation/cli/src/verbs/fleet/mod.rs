@@ -15,6 +15,8 @@ pub mod lost;
 pub mod node;
 pub mod prices;
 pub mod replay;
+mod shared_root;
 pub mod status;
+mod supplies;
 pub mod taint;
 pub mod top;

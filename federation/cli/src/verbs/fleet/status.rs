@@ -1,4 +1,4 @@
-//! `muster status`: hub, members and queue on one screen.
+//! `muster status`: hub, members, queue and supplies on one screen.
 
 use std::collections::BTreeMap;
 
@@ -8,9 +8,10 @@ use muster_api::common::NamespaceQuery;
 use muster_api::members::{MemberUsage, Top};
 use muster_api::replicas::ReplicaList;
 use muster_api::routes;
+use muster_api::supplies::Supply;
 use serde_json::{Value, json};
 
-use super::top;
+use super::{shared_root, supplies, top};
 use crate::client::Api;
 use crate::exit::{Exit, Failure};
 use crate::verbs::operate::replicas;
@@ -39,10 +40,14 @@ pub async fn run(args: StatusArgs) -> anyhow::Result<Exit> {
     let api = args.hub.api()?;
     let paint = Paint::stdout();
     let (replicas, rest) = tokio::join!(api.call(&routes::REPLICAS).ask(), async {
-        tokio::try_join!(api.call(&routes::TOP).ask(), jobs(&api, args.hub.namespace.is_some()))
+        tokio::try_join!(
+            api.call(&routes::TOP).ask(),
+            jobs(&api, args.hub.namespace.is_some()),
+            supplies::fetch(&api, args.hub.namespace.as_deref())
+        )
     });
     let replicas = replicas?;
-    let (top, jobs) = match rest {
+    let (top, jobs, supplies) = match rest {
         Ok(rest) => rest,
         Err(failure) => {
             if args.output.is_none() {
@@ -54,12 +59,15 @@ pub async fn run(args: StatusArgs) -> anyhow::Result<Exit> {
     let text = match args.output {
         Some(format) => {
             let clusters = clusters(&api).await?;
-            format.render(&json!({"hub": replicas, "members": clusters, "jobs": jobs}))?
+            format
+                .render(&json!({"hub": replicas, "members": clusters, "jobs": jobs, "supplies": supplies}))?
         }
         None => {
             [hub(&replicas, paint), members(&top, paint), queue(&jobs)].join("\n")
+                + &running_out(&supplies)
                 + &game_day(&top)
                 + &top::silent_members(&top, paint)
+                + &shared_root::warning(&clusters(&api).await.unwrap_or_default())
         }
     };
     screen::print(&text)?;
@@ -137,6 +145,14 @@ fn members(top: &Top, paint: Paint) -> String {
     let table = grid(&["NAME", "STATUS", "LOCATION", "PRICE", "GPUS USED"], &rows);
     let all = top.members.len();
     format!("Members: {} of {all} ready; GPUs free for jobs: {free}\n{}", ready.len(), indent(&table))
+}
+
+fn running_out(all: &[Supply]) -> String {
+    if all.is_empty() {
+        return String::new();
+    }
+    let low = all.iter().filter(|supply| supply.warning.is_some()).count();
+    format!("\nRunning out: {low}\n{}", indent(&supplies::table(all, crate::system::now())))
 }
 
 fn game_day(top: &Top) -> String {

@@ -31,6 +31,9 @@ pub struct Credential {
     pub identity: Identity,
     pub form: CredentialForm,
     pub expires_ms: Option<u64>,
+    /// The time at which a gateway last moved `expires_ms`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub renewed_ms: Option<u64>,
     /// An empty list means this hub.
     pub audiences: Vec<String>,
     pub bound_to: Vec<BoundObject>,

@@ -4,6 +4,8 @@
 pub const MASTERS: &str = "system:masters";
 /// The group of the gateway that `muster install` makes before any binding can exist.
 pub const GATEWAYS: &str = "system:muster:gateways";
+/// The user of that gateway.
+pub const INSTALLED_GATEWAY: &str = "system:muster:gateway";
 /// The group of all authenticated users.
 pub const AUTHENTICATED: &str = "system:authenticated";
 /// The user in the kubeconfig of a new hub.

@@ -28,7 +28,10 @@ pub use credential::{
 pub use default_roles::role_updates;
 pub use freshness::Freshness;
 pub use grants::{Grant, Grants, Visibility};
-pub use identity::{AUTHENTICATED, GATEWAYS, INITIAL_ADMIN, Identity, MASTERS, audit_name, split_audit_name};
+pub use identity::{
+    AUTHENTICATED, GATEWAYS, INITIAL_ADMIN, INSTALLED_GATEWAY, Identity, MASTERS, audit_name,
+    split_audit_name,
+};
 pub use oidc::OidcProvider;
 pub use policy::Policy;
 pub use role::{Binding, CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, POLICY_KINDS, ROLE_BINDINGS, ROLES};

@@ -9,6 +9,7 @@
 mod census;
 mod histogram;
 mod job_counts;
+mod sightings;
 mod tally;
 
 use std::collections::BTreeMap;
@@ -19,13 +20,14 @@ use http::{Method, StatusCode};
 use muster_consensus::{Role, RuntimeStatus};
 use muster_core::State;
 use muster_model::{Event, TimeMs, mutant};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 use self::census::Census;
 pub use self::census::{JobGroup, JobState, JobSums};
 pub use self::histogram::Histogram;
 pub use self::job_counts::{Counted, JobCounts};
+pub use self::sightings::{SeenTls, Sightings};
 pub use self::tally::{Tally, TeamTally};
 
 /// The methods that get series of their own. Clients can send any word.
@@ -40,6 +42,7 @@ pub struct Meters {
     job_counts: Mutex<JobCounts>,
     tally: Mutex<Tally>,
     backups: Mutex<Option<BackupStatus>>,
+    sightings: Mutex<Sightings>,
 }
 
 /// The result of the last look at the scheduled backups.
@@ -86,6 +89,10 @@ impl Meters {
     /// Returns the state of the scheduled backups, while this replica takes them.
     pub fn backups(&self) -> Option<BackupStatus> {
         self.backups.lock().clone()
+    }
+
+    pub fn sightings(&self) -> MutexGuard<'_, Sightings> {
+        self.sightings.lock()
     }
 
     pub fn set_backups(&self, status: Option<BackupStatus>) {

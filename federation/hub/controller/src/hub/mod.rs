@@ -23,7 +23,10 @@ pub use archive::Archive;
 pub use duties::Term;
 pub use handle::{Hub, HubError, HubParts};
 pub use machine::{HubMachine, View};
-pub use meters::{BackupStatus, Counted, Histogram, JobGroup, JobState, JobSums, Meters, Tally, TeamTally};
+pub use meters::{
+    BackupStatus, Counted, Histogram, JobGroup, JobState, JobSums, Meters, SeenTls, Sightings, Tally,
+    TeamTally,
+};
 pub(crate) use own_writes::{delete, hub_principal, precondition, put};
 pub use peers::{Forwarded, MESSAGE_MAX, Peers, never_sent};
 pub use rights::Rights;

@@ -16,6 +16,7 @@ use tokio::sync::watch;
 use super::authorities::{AuthorityError, AuthoritySet};
 use super::pki::{Authority, CERTIFICATE_LIFETIME};
 use super::tls::{ClientAuth, TlsError, TlsMaterial};
+use super::validity::Validity;
 use crate::clock::now;
 use crate::config::{ControllerConfig, StartError};
 use crate::secrets::Vault;
@@ -174,6 +175,12 @@ impl Certificates {
     /// If TLS cannot be set up.
     pub fn client_to_replica(&self, replica: &str) -> Result<ClientConfig, TlsError> {
         self.inner.current.load().tls.client_to_replica(replica)
+    }
+
+    /// The validity of this replica's certificate.
+    pub fn validity(&self) -> Validity {
+        let starts = self.inner.current.load().issued_at;
+        Validity { starts, ends: starts.plus(CERTIFICATE_LIFETIME) }
     }
 
     /// The host names and addresses in this replica's certificate.

@@ -13,3 +13,4 @@ pub mod peer;
 pub mod pki;
 pub mod recovery;
 pub mod tls;
+pub mod validity;

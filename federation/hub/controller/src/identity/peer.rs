@@ -144,7 +144,7 @@ pub fn authority_key_id(certificate: &str) -> Vec<u8> {
     named.unwrap_or_default()
 }
 
-fn seconds(timestamp: i64) -> TimeMs {
+pub(super) fn seconds(timestamp: i64) -> TimeMs {
     TimeMs(u64::try_from(timestamp).unwrap_or_default() * 1000)
 }
 

@@ -19,7 +19,7 @@ pub const USER_LIFETIME: DurationMs = DurationMs::from_secs(365 * 24 * 3600);
 /// How long the authority is good.
 const CA_LIFETIME: DurationMs = DurationMs::from_secs(10 * 365 * 24 * 3600);
 /// Certificates are backdated to allow for clock skew.
-const BACKDATE: DurationMs = DurationMs::from_secs(60);
+pub(super) const BACKDATE: DurationMs = DurationMs::from_secs(60);
 
 /// Why no certificate was made.
 #[derive(Debug, thiserror::Error)]

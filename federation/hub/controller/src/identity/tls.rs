@@ -40,7 +40,7 @@ pub struct TlsMaterial {
 /// How a server port treats client certificates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientAuth {
-    /// Users may present a certificate.
+    /// Users may present a certificate. An expired one gets a 401 with the remedy, which a failed handshake cannot carry.
     Optional,
     /// Members may present no certificate when they join, or an expired one when they renew.
     Members,
@@ -77,8 +77,8 @@ impl TlsMaterial {
         };
         let verifier = verifier.map_err(|error| TlsError::Config(Error::General(error.to_string())))?;
         let verifier: Arc<dyn ClientCertVerifier> = match auth {
-            ClientAuth::Members => Arc::new(ExpiredMembers(verifier)),
-            ClientAuth::Optional | ClientAuth::Required => verifier,
+            ClientAuth::Optional | ClientAuth::Members => Arc::new(AlsoExpired(verifier, auth)),
+            ClientAuth::Required => verifier,
         };
         let builder = match auth {
             ClientAuth::Optional => ServerConfig::builder(),
@@ -116,12 +116,12 @@ impl TlsMaterial {
     }
 }
 
-/// Accepts an expired member certificate that was valid in its last second. It still proves key possession, for renewal
-/// only; each call checks its permissions.
+/// Accepts an expired certificate of the port's own clients that was valid in its last second. It still proves key
+/// possession, for renewal only; each call checks the date again.
 #[derive(Debug)]
-struct ExpiredMembers(Arc<dyn ClientCertVerifier>);
+struct AlsoExpired(Arc<dyn ClientCertVerifier>, ClientAuth);
 
-impl ClientCertVerifier for ExpiredMembers {
+impl ClientCertVerifier for AlsoExpired {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         self.0.root_hint_subjects()
     }
@@ -139,14 +139,16 @@ impl ClientCertVerifier for ExpiredMembers {
                 CertificateError::Expired | CertificateError::ExpiredContext { .. }
             ))
         );
-        match Peer::of(end_entity) {
-            Ok(Peer::Member(member)) if expired => {
-                let last =
-                    UnixTime::since_unix_epoch(std::time::Duration::from_millis(member.not_after.0 - 1000));
-                self.0.verify_client_cert(end_entity, intermediates, last)
-            }
-            _ => result,
+        if !expired {
+            return result;
         }
+        let not_after = match (Peer::of(end_entity), self.1) {
+            (Ok(Peer::Member(member)), ClientAuth::Members) => member.not_after,
+            (Ok(Peer::User(user)), ClientAuth::Optional) => user.not_after,
+            _ => return result,
+        };
+        let last_second = std::time::Duration::from_millis(not_after.0.saturating_sub(1000));
+        self.0.verify_client_cert(end_entity, intermediates, UnixTime::since_unix_epoch(last_second))
     }
 
     fn verify_tls12_signature(

@@ -7,9 +7,9 @@ mod counters;
 mod fleet;
 mod page;
 mod replica;
+mod supplies;
 mod teams;
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use muster_core::State;
@@ -18,12 +18,13 @@ use self::page::Page;
 use crate::api::Denials;
 use crate::clock::now;
 use crate::store::Store;
+use crate::supplies::Supplies;
 
 /// The sources of a replica's metrics.
 pub(crate) struct Metrics {
     pub store: Arc<Store>,
     pub denials: Arc<Denials>,
-    pub data_dir: PathBuf,
+    pub supplies: Supplies,
 }
 
 impl Metrics {
@@ -33,7 +34,8 @@ impl Metrics {
         let state = hub.stale();
         let mut page = Page::default();
         replica::write(&mut page, hub, &state, &self.denials);
-        replica::write_disk(&mut page, &self.store, &state, &self.data_dir);
+        replica::write_disk(&mut page, &self.store, &state, &self.supplies.config.data_dir);
+        supplies::write(&mut page, &self.supplies.list(now()));
         counters::write(&mut page, hub.meters(), &state);
         if hub.leads().is_some() {
             self.write_fleet(&mut page, &state);

@@ -39,6 +39,7 @@ use crate::leading::{self, LeaderParts};
 use crate::members::{Arrivals, Execs, Mirrors, Sessions, Streams};
 use crate::secrets::Vault;
 use crate::store::{self, Uploads};
+use crate::supplies::measure_store;
 use crate::terraform::{Runner, RunnerParts, StateStore};
 use crate::upkeep::access::maintain_access;
 use crate::upkeep::backups::back_up;
@@ -116,6 +117,8 @@ async fn run_unboxed(
         let cluster_id = config.cluster();
         hub.spawn_duty(&cancel, move |_| back_up(Arc::clone(&store), backups.clone(), cluster_id));
     }
+    let uploads = Arc::clone(&edges.uploads);
+    hub.spawn_duty(&cancel, move |_| measure_store(Arc::clone(&uploads)));
     edges.serve(ports, &config, group, &certificates, &cancel);
 
     let result = tokio::select! {
@@ -258,7 +261,7 @@ struct Edges {
     api: MethodRouter,
     agents: AgentService,
     proxy: Proxy,
-    denials: Arc<Denials>,
+    metrics: Metrics,
     uploads: Arc<Uploads>,
 }
 
@@ -308,6 +311,7 @@ impl Edges {
             denials: Arc::clone(&denials),
         };
         tokio::spawn(runner(own, &state).run(cancel.clone()));
+        let metrics = Metrics { store: Arc::clone(&uploads.store), denials, supplies: state.supplies() };
         let api = api::router(state);
         let proxy = Proxy::default();
         proxy.set(api.clone());
@@ -320,7 +324,7 @@ impl Edges {
             execs,
             arrivals: Arrivals::default(),
         };
-        Ok(Edges { api, agents, proxy, denials, uploads })
+        Ok(Edges { api, agents, proxy, metrics, uploads })
     }
 
     fn serve(
@@ -353,8 +357,7 @@ impl Edges {
         for port in ports.api {
             tokio::spawn(serve(port, ClientAuth::Optional, Effects::default(), self.api.clone()));
         }
-        let metrics = Metrics { store, denials: self.denials, data_dir: config.data_dir.clone() };
-        tokio::spawn(ops::serve(ports.ops, metrics, config.ops_token_file.clone(), cancel.clone()));
+        tokio::spawn(ops::serve(ports.ops, self.metrics, config.ops_token_file.clone(), cancel.clone()));
     }
 }
 

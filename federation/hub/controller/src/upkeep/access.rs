@@ -5,12 +5,13 @@ use std::time::Duration;
 use muster_core::State;
 use muster_kubeapi::access::{CLUSTER_ROLES, Credential, role_updates};
 use muster_kubeapi::kinds::{SIGNING_REQUESTS, StoredKind, admit, render};
-use muster_model::{Command, DurationMs, Key, Kind, PutMode, TimeMs, kinds, level};
+use muster_model::{Command, DurationMs, Key, Kind, Object, PutMode, TimeMs, kinds, level};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::clock::now;
 use crate::hub::{Hub, delete, hub_principal, precondition};
+use crate::identity::validity::{NOTICE, Validity};
 use crate::random::random_uid;
 
 /// The longest and the shortest pause between passes.
@@ -20,7 +21,7 @@ const PAUSE_MIN: Duration = Duration::from_millis(20);
 const REST_MAX: Duration = Duration::from_millis(500);
 /// Maximum writes of one pass.
 const BATCH: usize = 256;
-/// How long an expired credential stays, so that its user learns the reason for a refusal.
+/// How long a brief credential stays after its end, so that its user learns the reason for a refusal.
 const EXPIRED_KEPT: DurationMs = DurationMs::HOUR;
 const SIGNING_REQUEST_KEPT: DurationMs = DurationMs::from_secs(24 * 3600);
 
@@ -53,15 +54,20 @@ pub(crate) fn due(state: &State, now: TimeMs) -> Vec<Command> {
     let all = |kind| state.list(&Kind::new(kind), None, None);
     let kind = StoredKind::of(&Kind::new(CLUSTER_ROLES)).expect("ClusterRoles are served");
     let roles = role_updates(all(CLUSTER_ROLES).map(|role| render::value(kind, role)));
-    let earlier = TimeMs(now.0.saturating_sub(EXPIRED_KEPT.0));
-    let has_ended =
-        |credential: Credential| credential.check(earlier, |key| state.get(key).map(AsRef::as_ref)).is_err();
-    let credentials = all(kinds::CREDENTIAL).filter(|object| Credential::read(object).is_some_and(has_ended));
+    let credentials = all(kinds::CREDENTIAL).filter(|record| is_forgotten(state, record, now));
     let requests = all(SIGNING_REQUESTS).filter(|object| {
         object.meta.deletion.is_none() && object.meta.created.plus(SIGNING_REQUEST_KEPT) <= now
     });
     let deletions = credentials.chain(requests).map(|object| delete(object, hub_principal()));
     roles.into_iter().filter_map(|role| write_role(state, kind, role)).chain(deletions).take(BATCH).collect()
+}
+
+fn is_forgotten(state: &State, record: &Object, now: TimeMs) -> bool {
+    let Some(credential) = Credential::read(record) else { return false };
+    let is_brief = Validity::of_record(record, &credential).is_none_or(Validity::is_brief);
+    let kept = if is_brief { EXPIRED_KEPT } else { NOTICE };
+    let earlier = TimeMs(now.0.saturating_sub(kept.0));
+    credential.check(earlier, |key| state.get(key).map(AsRef::as_ref)).is_err()
 }
 
 fn write_role(state: &State, kind: &StoredKind, mut role: Value) -> Option<Command> {

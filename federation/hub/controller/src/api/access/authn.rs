@@ -7,9 +7,10 @@ use base64::prelude::BASE64_STANDARD;
 use http::header::AUTHORIZATION;
 use http::request::Parts;
 use muster_api::sessions::BROWSER_HEADER;
+use muster_api::supplies::OWN_EXPIRY;
 use muster_core::State;
 use muster_kubeapi::access::{
-    AUDIENCES, BoundObject, Credential, CredentialForm, Identity, OidcProvider, disabled_key,
+    AUDIENCES, BoundObject, Credential, CredentialForm, Identity, MODELS_AUDIENCE, OidcProvider, disabled_key,
 };
 use muster_kubeapi::kinds::render;
 use muster_kubeapi::status::{Reason, Status};
@@ -24,6 +25,7 @@ use crate::identity::listen::Connection;
 use crate::identity::oidc::IdToken;
 use crate::identity::peer::{Peer, UserCertificate};
 use crate::random::token_hash;
+use crate::supplies::{RECOVERY, reissue_command};
 use crate::terraform::PREFIX;
 
 /// A proven identity, and the objects that the proof depends on.
@@ -56,6 +58,7 @@ impl LoginError {
 pub async fn authenticate(api: &Api, state: &State, parts: &Parts) -> Result<Login, LoginError> {
     let anonymous = || LoginError::Final(Status::unauthorized());
     match peer(parts) {
+        Some(Peer::User(certificate)) if is_gateway_renewal(parts) => for_renewal(state, certificate),
         Some(Peer::User(certificate)) => by_certificate(state, certificate),
         Some(Peer::Member(_) | Peer::Replica(_)) => Err(anonymous()),
         None => {
@@ -140,6 +143,9 @@ pub async fn by_token(
 
 /// Authenticates the holder of a stored credential.
 pub fn by_record(state: &State, id: &str, credential: Credential) -> Result<Login, LoginError> {
+    if let Some(ends) = credential.expires_ms.map(TimeMs).filter(|ends| *ends <= now()) {
+        return Err(ended(&credential.identity, &expired(&credential, ends)));
+    }
     credential
         .check(now(), |key| state.get(key).map(AsRef::as_ref))
         .map_err(|reason| ended(&credential.identity, &reason))?;
@@ -152,11 +158,67 @@ pub fn record_key(id: &str) -> Key {
     Key::new(kinds::CREDENTIAL, "", id)
 }
 
+/// The id of the record that a gateway's renewals prolong. A certificate without one gets it at its first renewal.
+pub fn renewal_record(certificate: &UserCertificate) -> String {
+    let UserCertificate { identity, record, not_after } = certificate;
+    // The complement keeps this guessable text from being a token with that id.
+    record
+        .clone()
+        .unwrap_or_else(|| format!("{:032x}", !token_hash(&format!("{} {}", identity.name, not_after.0)).0))
+}
+
+/// The user certificate of the request's connection, which may have expired.
+pub fn user_certificate(parts: &Parts) -> Option<&UserCertificate> {
+    match peer(parts)? {
+        Peer::User(certificate) => Some(certificate),
+        Peer::Member(_) | Peer::Replica(_) => None,
+    }
+}
+
+/// Returns a certificate's record, which has all its groups, or else what the certificate itself says.
+pub fn credential_of(state: &State, certificate: &UserCertificate) -> Credential {
+    let form = CredentialForm::Certificate;
+    let stored = certificate.record.as_ref().and_then(|id| record(state, id, form));
+    stored.unwrap_or_else(|| Credential {
+        identity: certificate.identity.clone(),
+        form,
+        ..Credential::default()
+    })
+}
+
+/// Tells the holder of an expired credential how to get another.
+pub fn expired(credential: &Credential, ends: TimeMs) -> String {
+    let issuer = if credential.is_for(MODELS_AUDIENCE) { "make" } else { "an administrator makes" };
+    let text =
+        format!("{OWN_EXPIRY} expired at {ends}; {issuer} a new one with `{}`", reissue_command(credential));
+    // Any user may be the last administrator, through a binding.
+    if credential.is_for(MODELS_AUDIENCE) { text } else { format!("{text}; {RECOVERY}") }
+}
+
+/// Whether the request is the only one that an expired certificate may make.
+pub fn is_gateway_renewal(parts: &Parts) -> bool {
+    if mutant!(expired_gateway_may_do_anything) {
+        return true;
+    }
+    let rest = parts.uri.path().strip_prefix("/muster/v1/gateways/");
+    matches!(rest.and_then(|rest| rest.split_once('/')), Some((_, "certificate")))
+}
+
+/// Lets the record decide instead of the certificate's own date, if a gateway has prolonged the record.
+fn for_renewal(state: &State, certificate: &UserCertificate) -> Result<Login, LoginError> {
+    let id = renewal_record(certificate);
+    match record(state, &id, CredentialForm::Certificate) {
+        Some(credential) if credential.renewed_ms.is_some() => by_record(state, &id, credential),
+        _ => by_certificate(state, certificate),
+    }
+}
+
 fn peer(parts: &Parts) -> Option<&Peer> {
     parts.extensions.get::<Connection>()?.peer.as_ref()
 }
 
-fn token_id(token: &str) -> String {
+/// The id of a token's record.
+pub fn token_id(token: &str) -> String {
     format!("{:032x}", token_hash(token).0)
 }
 
@@ -191,9 +253,9 @@ fn record(state: &State, id: &str, form: CredentialForm) -> Option<Credential> {
 
 fn by_certificate(state: &State, certificate: &UserCertificate) -> Result<Login, LoginError> {
     let UserCertificate { identity, record: id, not_after } = certificate;
-    // A connection may outlive the certificate that opened it.
+    // The handshake lets expired certificates through, so that their holders learn the remedy.
     if *not_after <= now() {
-        return Err(ended(identity, &format!("the certificate expired at {not_after}")));
+        return Err(ended(identity, &expired(&credential_of(state, certificate), *not_after)));
     }
     let Some(id) = id else { return login(state, identity.clone(), Vec::new()) };
     let credential = record(state, id, CredentialForm::Certificate);

@@ -28,6 +28,7 @@ use crate::leading::LeaderInbox;
 use crate::members::{Execs, Mirrors, Sessions, Streams};
 use crate::secrets::Vault;
 use crate::store::Uploads;
+use crate::supplies::Supplies;
 use crate::terraform::StateStore;
 use crate::upkeep::rotation::Rotation;
 
@@ -121,10 +122,24 @@ pub struct Api {
     pub policies: PolicyCache,
     /// The keys of the OIDC provider.
     pub provider_keys: ProviderKeys,
+    pub supplies: Supplies,
+}
+
+impl ApiState {
+    /// Returns the sources of all that expires or fills.
+    pub fn supplies(&self) -> Supplies {
+        Supplies {
+            hub: self.hub.clone(),
+            config: Arc::clone(&self.config),
+            certificates: self.certificates.clone(),
+            sessions: self.sessions.clone(),
+        }
+    }
 }
 
 impl Api {
     pub fn new(state: ApiState, limits: Limits) -> Api {
+        let supplies = state.supplies();
         let ApiState {
             hub,
             mirrors,
@@ -174,6 +189,7 @@ impl Api {
             config,
             uploads,
             denials,
+            supplies,
         }
     }
 

@@ -33,6 +33,7 @@ mod replica_warnings;
 pub mod replicas;
 pub mod sealing;
 pub mod service_routes;
+mod supplies;
 pub mod terraform;
 mod tokens;
 pub mod upgrades;

@@ -33,6 +33,7 @@ pub fn of(verb: &Verb) -> Need {
         Verb::Audit => return Need::Filtered(Action::new("audit", JOB)),
         Verb::Replicas
         | Verb::Replica
+        | Verb::Supplies
         | Verb::Upgrade
         | Verb::ReplicaSet(SetVerb::Show | SetVerb::Backlog) => {
             return Need::Diagnosis(Action::new("list", "replicas.muster.sh"));
@@ -68,6 +69,7 @@ pub fn of(verb: &Verb) -> Need {
         Verb::GatewayReport(name) | Verb::GatewayCallers(name) | Verb::GatewayTokens(name) => {
             Action::new("serve", GATEWAY).named(name)
         }
+        Verb::GatewayRenewal(name) | Verb::GatewayTls(name) => Action::new("serve", GATEWAY).named(name),
         Verb::PriceReview => Action::new("update", PRICE_BOOK),
         Verb::AuditVerify | Verb::AuditCheck => Action::new("audit", "*.*"),
         Verb::Chaos(verb) => of_chaos(verb),

@@ -25,12 +25,13 @@ use super::replica_set::{self, SetVerb};
 use super::replicas::{all_replicas, own_replica};
 use super::{
     audit, backups, burst, datasets, declare_lost, event_history, fleet, gateway_callers, gateways, history,
-    kubeflow, member_tasks, plans, queues, sealing, tokens, upgrades,
+    kubeflow, member_tasks, plans, queues, sealing, supplies, tokens, upgrades,
 };
 use crate::api::http::call::{Call, parsed};
 use crate::api::http::respond::{self, Answered};
 use crate::api::storage::imports;
 use crate::api::users::endpoints::{self, UserVerb};
+use crate::api::users::gateway_renewal;
 use crate::api::users::sessions::{self, SessionVerb};
 use crate::clock::now;
 use crate::hub::put;
@@ -108,6 +109,12 @@ pub enum Verb {
     GatewayCallers(String),
     /// Take a gateway's counts of tokens.
     GatewayTokens(String),
+    /// Renew a gateway's certificate.
+    GatewayRenewal(String),
+    /// Take the dates of a gateway's certificate for callers.
+    GatewayTls(String),
+    /// List all that expires or fills.
+    Supplies,
     /// Report the tokens of language models.
     Tokens,
     /// List waiting jobs.
@@ -197,6 +204,9 @@ pub fn route(method: &Method, path: &str) -> Option<Result<Verb, Status>> {
         ["muster", "v1", "job-counts"] => (Verb::JobCounts, Method::GET),
         ["muster", "v1", "prices", "review"] => (Verb::PriceReview, Method::POST),
         ["muster", "v1", "gateways", name, "tokens"] => (Verb::GatewayTokens(own(name)), Method::POST),
+        ["muster", "v1", "gateways", name, "certificate"] => (Verb::GatewayRenewal(own(name)), Method::POST),
+        ["muster", "v1", "gateways", name, "tls"] => (Verb::GatewayTls(own(name)), Method::POST),
+        ["muster", "v1", "supplies"] => (Verb::Supplies, Method::GET),
         ["muster", "v1", "tokens"] => (Verb::Tokens, Method::GET),
         ["muster", "v1", "cost"] => (Verb::Cost, Method::GET),
         ["muster", "v1", "past"] => (Verb::Past, Method::GET),
@@ -281,6 +291,9 @@ pub async fn answer(call: &Call, verb: Verb, body: Bytes) -> Answered {
         Verb::GatewayReport(name) => Box::pin(gateways::report(call, &name, &body)).await,
         Verb::GatewayCallers(_) => Box::pin(gateway_callers::review(call, &body)).await,
         Verb::GatewayTokens(name) => Box::pin(tokens::count(call, &name, &body)).await,
+        Verb::GatewayRenewal(_) => Box::pin(gateway_renewal::renew(call, &body)).await,
+        Verb::GatewayTls(name) => Box::pin(supplies::note_gateway_tls(call, &name, &body)).await,
+        Verb::Supplies => Box::pin(supplies::list(call)).await,
         Verb::Tokens => Box::pin(tokens::report(call)).await,
         Verb::Queue => fleet::queue(call).await,
         Verb::Quotas => queues::trees(call).await,

@@ -18,7 +18,7 @@ const JOBS: &str = "/apis/batch/v1/namespaces/default/jobs";
 
 fn scrape(world: &World) -> String {
     let store = Arc::clone(&world.uploads.store);
-    Metrics { store, denials: Arc::default(), data_dir: world.folder.path().to_owned() }.text()
+    Metrics { store, denials: Arc::default(), supplies: world.supplies.clone() }.text()
 }
 
 /// Returns the sum of the series that start with `prefix`.

@@ -25,6 +25,7 @@ mod pod_security;
 mod pods;
 mod policies;
 mod queues;
+mod renewal;
 mod replica_changes;
 mod rights;
 mod rosters;

@@ -47,6 +47,7 @@ pub(super) struct World {
     pub(super) vault: Vault,
     pub(super) leader: leading::LeaderInbox,
     pub(super) uploads: Arc<Uploads>,
+    pub(super) supplies: crate::supplies::Supplies,
     cancel: CancellationToken,
     pub(super) folder: TempDir,
 }
@@ -94,14 +95,11 @@ impl World {
         let id = ReplicaId::new(1).unwrap();
         let history = History::start(&folder.path().join("history"), Default::default()).unwrap();
         let (machine, published) = HubMachine::new(history.clone(), Archive::new(folder.path(), 0));
-        let identity = Identity { cluster: ClusterId(7), replica: id };
-        let store = SegmentLogStore::open(&SegmentOptions::new(folder.path(), identity)).unwrap();
-        let driver = Driver::open(&alone(id), store, machine).unwrap();
+        let driver = driver(&folder, id, machine);
         let runtime = RuntimeConfig { tick: Duration::from_millis(2), ..RuntimeConfig::default() };
         let (handle, _stopped) = Runtime::start(driver, runtime, Vec::new());
         let certificates = certificates(&config);
-        add_key(&config.key_file()).unwrap();
-        let vault = Vault::open(&config.key_file()).unwrap();
+        let vault = new_vault(&config);
         let parts = HubParts {
             id,
             handle,
@@ -125,8 +123,6 @@ impl World {
             prober: crate::chaos::Prober::new(hub.clone(), crate::config::Allowed::new(&[])),
             vault: vault.clone(),
         };
-        let denials = Arc::<Denials>::default();
-        tokio::spawn(Arc::clone(&denials).commit(hub.clone(), cancel.clone()));
         let leader = leading::start(leader, cancel.clone());
         let uploads = crate::store::start(&config, &hub, &vault, &cancel).unwrap();
         let state = ApiState {
@@ -142,10 +138,23 @@ impl World {
             rotation: rotation(&hub, &vault, certificates),
             config: Arc::new(config),
             uploads: Arc::clone(&uploads),
-            denials: Arc::clone(&denials),
+            denials: denials(&hub, &cancel),
         };
+        let supplies = state.supplies();
         let router = router_within(state, limits);
-        let world = World { router, hub, mirrors, sessions, streams, vault, leader, uploads, cancel, folder };
+        let world = World {
+            router,
+            hub,
+            mirrors,
+            sessions,
+            streams,
+            vault,
+            leader,
+            uploads,
+            supplies,
+            cancel,
+            folder,
+        };
         world.ready().await;
         world
     }
@@ -279,6 +288,23 @@ pub(super) fn job(name: &str) -> String {
 /// A ConfigMap with one entry.
 pub(super) fn config_map(name: &str, value: &str) -> String {
     serde_json::json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": {"key": value}}).to_string()
+}
+
+fn driver(folder: &TempDir, id: ReplicaId, machine: HubMachine) -> Driver<SegmentLogStore, HubMachine> {
+    let identity = Identity { cluster: ClusterId(7), replica: id };
+    let store = SegmentLogStore::open(&SegmentOptions::new(folder.path(), identity)).unwrap();
+    Driver::open(&alone(id), store, machine).unwrap()
+}
+
+fn new_vault(config: &ControllerConfig) -> Vault {
+    add_key(&config.key_file()).unwrap();
+    Vault::open(&config.key_file()).unwrap()
+}
+
+fn denials(hub: &Hub, cancel: &CancellationToken) -> Arc<Denials> {
+    let denials = Arc::<Denials>::default();
+    tokio::spawn(Arc::clone(&denials).commit(hub.clone(), cancel.clone()));
+    denials
 }
 
 fn certificates(config: &ControllerConfig) -> Certificates {

@@ -96,18 +96,24 @@ async fn store(call: &Call, hash: DocumentHash, credential: &Credential) -> Resu
             format!("user: {name:?} has {CREDENTIALS_MAX} credentials; revoke some"),
         ));
     }
+    write_record(call, hash, credential, PutMode::Create { uid: random_uid() }).await
+}
+
+/// Commits the record of a credential, and returns its id.
+pub async fn write_record(
+    call: &Call,
+    hash: DocumentHash,
+    credential: &Credential,
+    mode: PutMode,
+) -> Result<String, Status> {
+    let Identity { name, groups } = &credential.identity;
     let id = format!("{:032x}", hash.0);
     let spec = CredentialSpec {
         hash,
         user: name.as_str().into(),
         groups: groups.iter().map(|group| group.as_str().into()).collect(),
     };
-    let put = put(
-        record_key(&id),
-        PutMode::Create { uid: random_uid() },
-        credential.document(),
-        call.user.principal(),
-    );
+    let put = put(record_key(&id), mode, credential.document(), call.user.principal());
     call.commit(Command::Put(Box::new(Put { spec: Spec::Credential(spec), ..put }))).await?;
     Ok(id)
 }

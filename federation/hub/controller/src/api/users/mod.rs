@@ -1,6 +1,7 @@
 //! Issues, lists and revokes credentials, disables users, and sets the OIDC provider.
 
 pub mod endpoints;
+pub mod gateway_renewal;
 mod issue;
 mod keys;
 pub mod sessions;
