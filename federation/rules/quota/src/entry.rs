@@ -54,6 +54,14 @@ impl Quotas {
         self.enter(queue, job)
     }
 
+    /// Like [`Quotas::enroll`], for a game day's probe. It uses no resources, so it needs no queue.
+    ///
+    /// # Errors
+    /// The priority class is unknown.
+    pub fn enroll_probe(&self, namespace: &str, job: &mut Job) -> Result<(), Rejection> {
+        self.enter(self.queue_for(namespace, None), job)
+    }
+
     /// Gives a relabelled job with live attempts its priority. It stays in the queue that they are charged to, or outside
     /// all queues, even if its namespace has gained or lost a default queue since.
     ///

@@ -132,7 +132,7 @@ impl Check {
     async fn once(&self, asker: &mut conditions::Asker) -> Option<Reading> {
         match self.probe.kind {
             ProbeKind::NoLostJob | ProbeKind::NoDoubleRun => None,
-            ProbeKind::SubmitWorks => Some(test_jobs::submit(&self.hub).await),
+            ProbeKind::SubmitWorks => Some(test_jobs::submit(&self.hub, &self.spec.canary()?).await),
             ProbeKind::Canary => Some(test_jobs::run_canary(&self.hub, &self.spec.canary()?).await),
             ProbeKind::Http | ProbeKind::Prometheus => {
                 let condition =

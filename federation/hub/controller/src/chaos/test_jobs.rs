@@ -19,14 +19,12 @@ use crate::random::random_uid;
 
 /// How long a submission may take while it counts as working.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// Name of the suspended job.
-const HELD_JOB: &str = "muster-gameday-probe";
 /// The canaries that start within one time limit. One may be caught on a member just as a fault cuts it off.
 const CANARIES: u32 = 4;
 
 /// Submits a job, sees it acknowledged and stored, and deletes it.
-pub async fn submit(hub: &Hub) -> Reading {
-    match timeout(PATIENCE, try_submit(hub)).await {
+pub async fn submit(hub: &Hub, canary: &Canary) -> Reading {
+    match timeout(PATIENCE, try_submit(hub, canary)).await {
         Ok(Ok(())) => Reading::Holds,
         Ok(Err(reason)) => Reading::Fails(reason.into()),
         Err(_) => Reading::Fails("a job was not acknowledged within 5 s".into()),
@@ -46,20 +44,20 @@ pub async fn clean_up(hub: Hub, canary: Option<Canary>) {
     if hub.propose(Command::Tick).await.is_err() || hub.stale().running_day().is_some() {
         return;
     }
-    let held = Key::job("default", HELD_JOB);
+    let Some(canary) = canary else { return };
+    let held = Key::job(&canary.namespace, Canary::SUSPENDED);
     if hub.stale().get(&held).is_some() {
         // The next run deletes it otherwise.
         let _ = delete(&hub, held).await;
     }
-    if let Some(canary) = canary {
-        delete_canaries(&hub, &canary).await;
-    }
+    delete_canaries(&hub, &canary).await;
 }
 
-async fn try_submit(hub: &Hub) -> Result<(), String> {
-    let key = Key::job("default", HELD_JOB);
+async fn try_submit(hub: &Hub, canary: &Canary) -> Result<(), String> {
+    let key = Key::job(&canary.namespace, Canary::SUSPENDED);
+    let uid = Canary::suspended_uid(random_uid());
     let pod = json!({"restartPolicy": "Never", "containers": [{"name": "main", "image": "none", "command": ["true"]}]});
-    create(hub, &key, random_uid(), json!({"spec": {"suspend": true, "template": {"spec": pod}}})).await?;
+    create(hub, &key, uid, json!({"spec": {"suspend": true, "template": {"spec": pod}}})).await?;
     if hub.stale().get(&key).is_none() {
         return Err("an acknowledged job is not there".to_owned());
     }

@@ -132,6 +132,18 @@ impl Default for Canary {
 impl Canary {
     /// The start of each canary's name.
     pub const PREFIX: &str = "muster-canary-";
+    /// The name of the suspended job with which a game day probes submissions.
+    pub const SUSPENDED: &str = "muster-gameday-probe";
+
+    /// Marks a random uid as that of [`Canary::SUSPENDED`]. Users can take the name, but cannot choose a uid.
+    pub fn suspended_uid(random: Uid) -> Uid {
+        Uid(random.0 & !0xffff_ffff_ffff)
+    }
+
+    /// Whether a job is a canary or the suspended probe.
+    pub fn is_probe(job: &Key, uid: Uid) -> bool {
+        Canary::is(job, uid) || (&*job.name == Canary::SUSPENDED && uid == Canary::suspended_uid(uid))
+    }
 
     /// Returns a canary's name. It repeats the uid, which users cannot choose, so no job of theirs passes for a canary.
     pub fn name(uid: Uid) -> String {

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use muster_model::{
-    Answer, Assignment, EventSeverity, Key, Object, PendingJob, PlacementChoice, QueueStatus, QuotaSpec,
-    RefreshQueues, Rejection, SpreadOver, Status, StopPolicy, kinds, level, mutant,
+    Answer, Assignment, Canary, EventSeverity, Key, Object, PendingJob, PlacementChoice, QueueStatus,
+    QuotaSpec, RefreshQueues, Rejection, SpreadOver, Status, StopPolicy, kinds, level, mutant,
 };
 use muster_quota::{Quotas, reserved};
 
@@ -24,6 +24,11 @@ impl Step<'_> {
             let enrolled = match before {
                 Some(before) if follows_jobs && before.is_live() && !mutant!(running_jobs_change_queues) => {
                     self.state.quotas.enroll_running(&object.key.namespace, before, job)
+                }
+                None if self.state.feature_level >= level::PROBES_WITHOUT_QUEUE
+                    && Canary::is_probe(&object.key, object.meta.uid) =>
+                {
+                    self.state.quotas.enroll_probe(&object.key.namespace, job)
                 }
                 Some(_) | None => self.state.quotas.enroll(&object.key.namespace, job),
             };
