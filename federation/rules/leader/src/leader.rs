@@ -34,6 +34,7 @@ use crate::prices::PriceTracker;
 use crate::queue_status::QueueStatusTracker;
 use crate::rounds::Rounds;
 use crate::session::{Session, Sessions};
+use crate::strays::Strays;
 
 /// State and decisions of the leader. Created at the election and dropped when leadership ends.
 #[derive(Clone, Debug)]
@@ -62,6 +63,7 @@ pub struct Leader {
     /// Clock drift of the members.
     pub(crate) drifts: DriftTracker,
     planner: Planner,
+    strays: Strays,
     burst: BurstTracker,
     housekeeping: Housekeeping,
     queue_status: QueueStatusTracker,
@@ -105,6 +107,7 @@ impl Leader {
             withdrawing: BTreeSet::new(),
             drifts: DriftTracker::default(),
             planner: Planner::new(view),
+            strays: Strays::new(state, now),
             burst: BurstTracker::default(),
             housekeeping: Housekeeping::default(),
             queue_status: QueueStatusTracker::default(),
@@ -285,6 +288,7 @@ impl Leader {
         if awaited && self.state.awaited().is_none() {
             self.planner.release(&self.state);
         }
+        self.strays.update(events, &self.state, &mut self.planner.view);
         self.days.update(events, &self.state, self.now);
         self.tell_changes(&touched);
     }
@@ -449,6 +453,7 @@ impl Leader {
     fn tick(&mut self) {
         if self.progress == Progress::CaughtUp {
             self.watch();
+            self.ask_for_strays();
             self.housekeeping.watch_uploads(&self.state, self.now, &self.config, &mut self.out);
         }
         for id in self.sessions.busy() {
@@ -463,6 +468,7 @@ impl Leader {
             self.rounds.begin(round, self.now);
         }
         if self.progress == Progress::CaughtUp {
+            self.strays.apply(&self.state, &mut self.planner.view);
             self.planner.run(self.now, &mut self.out);
             self.burst.run(&self.state, &self.planner, self.now, &self.config, &mut self.out);
             self.housekeeping.run(&self.state, self.now, &self.config, &mut self.out);

@@ -58,6 +58,7 @@ mod reports;
 mod rounds;
 mod run_tracker;
 mod session;
+mod strays;
 
 pub use burst::{BurstTracker, PoolOutlook, Verdict as PoolVerdict};
 pub use clocks::{ClockSample, Clocks};

@@ -19,11 +19,20 @@ use super::attempts::accept;
 use super::members::name_of;
 use super::plan::recount;
 use super::runs::{Ending, RunEnd};
+use crate::state::State;
 
 /// Revisions that a hub may use up each millisecond, over its whole life, before a restored one could give out the same.
 const REVISIONS_A_MS: u64 = 16;
 /// Caps the jump at half of an epoch's revision range, so that a clock centuries ahead cannot exhaust it.
 const MAX_JUMP: u64 = 1 << 47;
+
+impl State {
+    /// Returns a time shortly after the last restore, or one in 1970 without any. A restore sets the revision by the clock,
+    /// and a million later changes add about a minute.
+    pub fn restored_by(&self) -> TimeMs {
+        TimeMs(self.revision.0 / REVISIONS_A_MS)
+    }
+}
 
 impl Step<'_> {
     /// Runs at the first entry after a restore. Revisions jump past any that an earlier hub can have issued, so no

@@ -92,7 +92,9 @@ impl Leader {
             ));
         }
         self.days.reported(member, &hello.attempts, &self.state);
-        let adoption = match self.is_awaited(member) {
+        let is_awaited = self.is_awaited(member);
+        self.strays.greeted(&hello, is_awaited, &self.state, self.now);
+        let adoption = match is_awaited {
             true => {
                 // Omit fields that an older replica may not know; they follow as an ordinary capacity change.
                 let (node_labels, trouble, data_refusal) = (NodeLabels::default(), "".into(), "".into());
@@ -192,6 +194,15 @@ impl Leader {
             Outcome::Answered(Answer::Rejected(why)) => self.close(id, why.to_string()),
             Outcome::Answered(_) => self.welcome(id, &member),
             _ => {}
+        }
+    }
+
+    /// Makes members say hello again, which shows whether their strays have ended. Their leases stay valid.
+    pub(crate) fn ask_for_strays(&mut self) {
+        for member in self.strays.take_due(&self.planner.view, self.now) {
+            if let Some(id) = self.sessions.of_member(&member) {
+                self.close(id, "the restored hub asks again which jobs still run here");
+            }
         }
     }
 

@@ -3,6 +3,7 @@
 mod members;
 pub mod memory;
 mod queues;
+mod restores;
 mod spot;
 mod store;
 
@@ -63,6 +64,8 @@ pub struct View {
     /// Members that have not reported their attempts since a restore, with the latest creation time of jobs that may
     /// run there.
     awaited: BTreeMap<MemberName, TimeMs>,
+    /// Jobs newer than the backup, each with a member on which its work may still be alive.
+    holds: BTreeMap<Key, MemberName>,
 }
 
 impl View {
@@ -145,26 +148,6 @@ impl View {
             let oldest = self.queue.firsts().take(MAX_RESERVATIONS).map(|(position, _)| position);
             self.reservations.consider(oldest.cloned().collect());
         }
-    }
-
-    /// Requeues held jobs once no member is awaited after a restore.
-    pub fn release<'a>(&mut self, jobs: impl Iterator<Item = &'a Arc<Object>>) {
-        self.queue.lanes.are_all_woken = true;
-        jobs.for_each(|job| self.set_job(&job.key, Some(job)));
-    }
-
-    /// Whether this member has yet to report its attempts after a restore.
-    pub(crate) fn is_awaited(&self, member: &MemberName) -> bool {
-        self.awaited.contains_key(member)
-    }
-
-    /// A member at which this job may run without the hub's knowledge.
-    fn awaited_for(&self, job: &Object) -> Option<&MemberName> {
-        let (member, _) = self.awaited.iter().find(|(_, until)| job.meta.created <= **until)?;
-        if muster_model::mutant!(placed_before_members_told) {
-            return None;
-        }
-        Some(member)
     }
 
     /// Marks all waiting jobs for another try.
@@ -414,6 +397,9 @@ impl View {
     /// Records a job's change. A job that is being deleted leaves the queue.
     fn set_job(&mut self, key: &Key, object: Option<&Arc<Object>>) {
         let wanted = object.filter(|object| object.meta.deletion.is_none() && !object.is_share());
+        if object.and_then(|object| object.job()).is_none_or(Job::is_finished) {
+            self.holds.remove(key);
+        }
         if self.spread.set(key, wanted) {
             return;
         }
