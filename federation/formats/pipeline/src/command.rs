@@ -10,7 +10,8 @@ use serde_json::{Map, Value, json};
 use siphasher::sip128::{Hasher128, SipHasher13};
 
 use crate::error::StepError;
-use crate::limits::RESULT_FILE;
+use crate::limits::{COMMAND_TEXT_BYTES_MAX, RESULT_FILE};
+use crate::room::Room;
 use crate::step::Step;
 use crate::template::{Hole, Word};
 use crate::values::{Artifact, Datum, Holder, Place};
@@ -36,7 +37,7 @@ pub struct Command {
     pub holders: Vec<Holder>,
     script: Option<Holder>,
     /// The bytes that placeholders have added.
-    value_bytes: usize,
+    room: Room,
     /// Whether it installs packages, and so needs a Python environment of its own.
     pub(crate) runs_pip: bool,
 }
@@ -55,12 +56,8 @@ impl Command {
     pub fn of(step: &Step) -> Option<Command> {
         let container = step.container()?;
         let paths = Paths::new(step);
-        let value_bytes = std::cell::Cell::new(0);
-        let value_of = |hole: &Hole| {
-            let text = paths.text_of(hole);
-            value_bytes.set(value_bytes.get() + text.len());
-            text
-        };
+        let room = Room::new(COMMAND_TEXT_BYTES_MAX);
+        let value_of = |hole: &Hole| room.take(|| paths.text_of(hole));
         let is_present = |name: &str| step.inputs.contains_key(name);
         let fill =
             |words: &[Word]| Vec::from_iter(words.iter().flat_map(|word| word.fill(&is_present, &value_of)));
@@ -71,7 +68,7 @@ impl Command {
             command,
             args: fill(&container.args),
             env: container.env.iter().map(|(name, text)| (name.clone(), text.fill(&value_of))).collect(),
-            value_bytes: value_bytes.get(),
+            room,
             script: None,
             holders: paths.holders,
         })
@@ -102,13 +99,15 @@ impl Command {
             Some(bytes) if bytes >= ARGUMENT_BYTES_MAX => {
                 Err(StepError::ArgumentTooLong { kib: bytes >> 10 })
             }
-            _ => Ok(()),
+            _ => self.room.check(),
         }
     }
 
     /// Returns the shell script that must run in place of a command with large values. An image's own entrypoint has none.
     pub fn script(&self) -> Option<String> {
-        if self.value_bytes <= INLINE_BYTES_MAX || self.command.is_empty() || mutant!(large_values_are_logged)
+        if self.room.used_bytes() <= INLINE_BYTES_MAX
+            || self.command.is_empty()
+            || mutant!(large_values_are_logged)
         {
             return None;
         }

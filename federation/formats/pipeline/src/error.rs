@@ -31,6 +31,8 @@ pub enum StepError {
         "its inputs need an argument of {kib} KiB, and Linux allows 128; pass large values as one artifact"
     )]
     ArgumentTooLong { kib: usize },
+    #[error("placeholders expand to more than {mib} MiB of text; pass large values as artifacts")]
+    TooMuchText { mib: usize },
     #[error("it did not write its output {name}; return it, or write it to its path")]
     NoOutputValue { name: String },
     #[error("it did not write its artifact {name}, which the run needs; write to that artifact's path")]

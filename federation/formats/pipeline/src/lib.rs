@@ -28,6 +28,7 @@ mod reader;
 mod record;
 mod resolve;
 pub mod results;
+mod room;
 mod run;
 pub mod samples;
 mod step;

@@ -61,15 +61,7 @@ pub fn spec(step: &Step, command: &Command) -> Value {
 impl Step {
     /// Whether, in an outline, another step or a loop decides this one's image, resources or Kubernetes settings.
     pub fn has_open_settings(&self) -> bool {
-        let Some(container) = self.container() else { return false };
-        let accelerator = container.accelerator.iter().flat_map(|(kind, count)| [kind, count]);
-        let mut texts = container
-            .resources
-            .iter()
-            .map(|(.., amount)| amount)
-            .chain(accelerator)
-            .chain([&container.image]);
-        texts.any(|text| self.context().fill(text).contains(UNKNOWN))
+        self.pod_texts().into_iter().any(|text| self.context().fill(text).contains(UNKNOWN))
             || self.settings.to_string().contains(UNKNOWN)
     }
 }

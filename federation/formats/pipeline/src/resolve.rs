@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use crate::definition::{Binding, Component, Graph, Source, Task};
 use crate::error::StepError;
 use crate::record::StepId;
+use crate::room::Room;
 use crate::template::{Fact, Hole, Text, map_texts};
 use crate::values::{Datum, UNKNOWN, Values, plain_text, quoted};
 
@@ -46,6 +47,8 @@ pub struct Context<'a> {
     pub facts: Option<&'a Facts>,
     pub path: &'a str,
     pub inputs: &'a Values,
+    /// `None` for the texts of a step, which the walk has already measured.
+    pub room: Option<&'a Room>,
 }
 
 /// One instance of a graph, as its tasks see it.
@@ -76,7 +79,10 @@ impl Context<'_> {
     }
 
     pub fn fill(&self, text: &Text) -> String {
-        text.fill(&|hole| self.text_of(hole))
+        text.fill(&|hole| match self.room {
+            Some(room) => room.take(|| self.text_of(hole)),
+            None => self.text_of(hole),
+        })
     }
 
     /// Replaces the placeholders in a constant of the pipeline. They were checked when it was read.

@@ -5,7 +5,10 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::definition::{Body, Component, Container, Importer};
+use crate::error::StepError;
 use crate::resolve::{Context, Facts};
+use crate::room::Room;
+use crate::template::Text;
 use crate::values::{Artifact, Datum, Outputs, Place, Values, plain_text};
 
 /// A step that can start.
@@ -80,12 +83,34 @@ impl Step {
         !outputs.parameters.is_empty() || !outputs.artifacts.is_empty()
     }
 
+    /// Takes room for all of its texts but the command, which has a room of its own.
+    pub(crate) fn measure(&self, room: &Room) -> Result<(), StepError> {
+        let context = Context { room: Some(room), ..self.context() };
+        context.fill_all(&self.settings["podMetadata"]);
+        for text in self.pod_texts() {
+            context.fill(text);
+        }
+        if let Body::Importer(importer) = &self.component.body {
+            context.value_of(&importer.uri);
+            context.fill_all(&importer.metadata);
+        }
+        room.check()
+    }
+
+    /// Returns the texts of its image and resources.
+    pub(crate) fn pod_texts(&self) -> Vec<&Text> {
+        let Some(container) = self.container() else { return Vec::new() };
+        let amounts = container.resources.iter().map(|(.., amount)| amount);
+        let accelerator = container.accelerator.iter().flat_map(|(kind, count)| [kind, count]);
+        amounts.chain(accelerator).chain([&container.image]).collect()
+    }
+
     pub(crate) fn container(&self) -> Option<&Container> {
         if let Body::Container(container) = &self.component.body { Some(container) } else { None }
     }
 
     pub(crate) fn context(&self) -> Context<'_> {
-        Context { facts: self.facts.as_deref(), path: &self.path, inputs: &self.inputs }
+        Context { facts: self.facts.as_deref(), path: &self.path, inputs: &self.inputs, room: None }
     }
 }
 

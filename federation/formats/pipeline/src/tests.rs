@@ -121,3 +121,37 @@ fn a_mutant_that_logs_large_values_is_caught() {
         a_large_value_goes_into_a_script_and_a_huge_one_is_refused,
     )]);
 }
+
+#[test]
+fn placeholders_cannot_multiply_a_value_without_limit() {
+    let repeated = |name: &str, times: usize| format!("{{{{$.inputs.parameters['{name}']}}}}").repeat(times);
+    let with = |pointer: &str, field: &str, value: Value| {
+        let mut run = with_parameter("STRING", json!("x".repeat(100_000)));
+        run["spec"]["pipeline"].pointer_mut(&format!("/{pointer}")).unwrap()[field] = value;
+        run
+    };
+    let container = "deploymentSpec/executors/print/container";
+    let command = first_command(&with(container, "args", json!(vec![repeated("value", 1); 100])));
+    assert!(matches!(command.check(), Err(crate::StepError::TooMuchText { mib: 8 })));
+
+    let constant = |text: String| json!({"runtimeValue": {"constant": text}});
+    let chain = json!({
+        "value": {"componentInputParameter": "value"},
+        "x": constant(repeated("value", 30)),
+        "y": constant(repeated("x", 30)),
+    });
+    let in_constants = with("root/dag/tasks/print/inputs", "parameters", chain);
+    for run in [in_constants, with(container, "image", json!(repeated("value", 700)))] {
+        let Err(refusal) = Run::read(&run, TimeMs(0)) else { panic!("the run is accepted") };
+        assert!(refusal.reason.contains("more than 64 MiB"), "{}", refusal.reason);
+    }
+}
+
+#[cfg(debug_assertions)]
+#[test]
+fn a_mutant_without_a_limit_for_placeholders_is_caught() {
+    muster_model::mutants::assert_each_is_caught(&[(
+        "placeholders_grow_freely",
+        placeholders_cannot_multiply_a_value_without_limit,
+    )]);
+}

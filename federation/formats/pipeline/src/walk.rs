@@ -11,10 +11,11 @@ use serde_json::Value;
 
 use crate::definition::{Body, Component, Graph, Pipeline, Repeat, Task};
 use crate::error::StepError;
-use crate::limits::STEPS_MAX;
+use crate::limits::{RUN_TEXT_BYTES_MAX, STEPS_MAX};
 
 pub use crate::resolve::Failure;
 use crate::resolve::{Context, End, Facts, Surroundings, output_of, typed};
+use crate::room::Room;
 use crate::step::{Step, Traits};
 use crate::values::{Datum, Outputs, ParameterType, Values, quoted};
 
@@ -28,6 +29,7 @@ pub struct Walk {
     scopes_begun: usize,
     steps: usize,
     iterations: usize,
+    room: Room,
     end: Option<End>,
 }
 
@@ -100,6 +102,7 @@ impl Walk {
             scopes_begun: 0,
             steps: 0,
             iterations: 0,
+            room: Room::new(RUN_TEXT_BYTES_MAX),
             end: None,
         };
         walk.parameters = walk.context("", parameters).with_defaults(&pipeline.root);
@@ -157,7 +160,7 @@ impl Walk {
     }
 
     fn context<'a>(&'a self, path: &'a str, inputs: &'a Values) -> Context<'a> {
-        Context { facts: self.facts.as_deref(), path, inputs }
+        Context { facts: self.facts.as_deref(), path, inputs, room: Some(&self.room) }
     }
 
     fn start(&mut self, scope_id: usize, position: usize) -> Option<Next> {
@@ -202,6 +205,7 @@ impl Walk {
             ends: &scope.ends,
         };
         let inputs = around.inputs_of(task)?;
+        self.room.check()?;
         let holds = task.condition.as_ref().map_or(Ok(Some(true)), |condition| condition.holds(&inputs))?;
         if holds == Some(false) {
             return Ok(None);
@@ -242,7 +246,10 @@ impl Walk {
         match typed(&component, inputs) {
             Ok(inputs) => {
                 let step = Step { path, traits, component, inputs, settings, facts: self.facts.clone() };
-                Some(Next::Run(ticket, Box::new(step)))
+                match step.measure(&self.room) {
+                    Ok(()) => Some(Next::Run(ticket, Box::new(step))),
+                    Err(error) => self.fail(ticket, step.path, &error),
+                }
             }
             Err(error) => self.fail(ticket, path, &error),
         }
@@ -273,6 +280,7 @@ impl Walk {
 
     fn new_loop(&mut self, mut call: Call, repeat: &Repeat) -> Result<Loop, StepError> {
         let list = self.context(&call.path, &call.inputs).value_of(&repeat.items);
+        self.room.check()?;
         let list = list.ok_or(StepError::NoList)?;
         let count = item_count(&list)?;
         if count.is_some_and(|count| self.iterations + count > STEPS_MAX) {

@@ -4,12 +4,18 @@
 
 use std::collections::BTreeMap;
 
+use muster_model::mutant;
+
 pub type Values = BTreeMap<String, String>;
+
+/// The most text that references may add to a file. A Secret holds no more.
+const EXPANDED_BYTES_MAX: usize = 1 << 20;
 
 /// The rest of a file, and the variables so far.
 struct Parser<'a> {
     rest: &'a str,
     values: Values,
+    expanded_bytes: usize,
     environment: &'a dyn Fn(&str) -> Option<String>,
 }
 
@@ -17,8 +23,12 @@ struct Parser<'a> {
 pub fn parse(bytes: &[u8], environment: &dyn Fn(&str) -> Option<String>) -> Result<Values, String> {
     let text = decode(bytes).ok_or("this is no text in UTF-8 or UTF-16; save it as UTF-8")?;
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
-    let mut parser =
-        Parser { rest: text.trim_start_matches('\u{feff}').trim_start(), values: Values::new(), environment };
+    let mut parser = Parser {
+        rest: text.trim_start_matches('\u{feff}').trim_start(),
+        values: Values::new(),
+        expanded_bytes: 0,
+        environment,
+    };
     while !parser.rest.is_empty() {
         let before = &text[..text.len() - parser.rest.len()];
         parser.entry().map_err(|reason| format!("line {}: {reason}", before.matches('\n').count() + 1))?;
@@ -58,7 +68,7 @@ impl<'a> Parser<'a> {
         let value = match self.take("=") {
             true => self.value()?,
             false => {
-                self.known(name).ok_or("it has no value, and your environment has none; write NAME=VALUE")?
+                self.known(name)?.ok_or("it has no value, and your environment has none; write NAME=VALUE")?
             }
         };
         self.values.insert(name.to_owned(), value);
@@ -118,9 +128,9 @@ impl<'a> Parser<'a> {
             let reference = self.until(&['}', '\n']);
             let found = match reference.split_once(":-") {
                 Some((name, default)) => {
-                    self.known(name).filter(|value| !value.is_empty()).or(Some(default.to_owned()))
+                    self.known(name)?.filter(|value| !value.is_empty()).or(Some(default.to_owned()))
                 }
-                None => self.known(reference),
+                None => self.known(reference)?,
             };
             if !self.take("}") {
                 return Err(UNKNOWN);
@@ -138,8 +148,15 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn known(&self, name: &str) -> Option<String> {
-        self.values.get(name).cloned().or_else(|| (self.environment)(name))
+    fn known(&mut self, name: &str) -> Result<Option<String>, &'static str> {
+        let value = self.values.get(name).cloned().or_else(|| (self.environment)(name));
+        self.expanded_bytes += value.as_ref().map_or(0, String::len);
+        if self.expanded_bytes > EXPANDED_BYTES_MAX && !mutant!(env_files_expand_freely) {
+            return Err(
+                "the file's references add more than 1 MiB, which no Secret holds; repeat large values less often",
+            );
+        }
+        Ok(value)
     }
 
     fn take(&mut self, prefix: &str) -> bool {
@@ -182,6 +199,25 @@ mod tests {
                 assert_eq!(parsed(bytes).unwrap()["A"], value, "{text}");
             }
         }
+    }
+
+    #[test]
+    fn references_add_at_most_one_mebibyte() {
+        for line in ["B=${A}\n", "B=\"${A:-b}\"\n", "A\n"] {
+            let file = |lines: usize| format!("A={}\n{}", "a".repeat(64 << 10), line.repeat(lines));
+            assert!(parsed(file(16).as_bytes()).is_ok());
+            let error = parsed(file(17).as_bytes()).map(drop).unwrap_err();
+            assert!(error.starts_with("line 18: the file's references add more than 1 MiB"), "{error}");
+        }
+    }
+
+    #[test]
+    #[cfg(debug_assertions)]
+    fn the_mutant_of_references_is_caught() {
+        muster_model::mutants::assert_each_is_caught(&[(
+            "env_files_expand_freely",
+            references_add_at_most_one_mebibyte,
+        )]);
     }
 
     #[test]
