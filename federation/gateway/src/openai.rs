@@ -35,7 +35,12 @@ pub struct OpenAi {
 }
 
 /// A token that the hub knows, or the reason why the caller may use only public models.
-type Login = Result<Caller, Refusal>;
+type Login = Result<User, Refusal>;
+
+struct User {
+    name: String,
+    caller: Caller,
+}
 
 impl OpenAi {
     pub fn new(proxy: Arc<Proxy>) -> OpenAi {
@@ -86,7 +91,7 @@ impl OpenAi {
         let login = match heads::token(&head.headers).filter(|token| heads::may_be_of_hub(token)) {
             Some(token) => {
                 let caller = Caller { token: token.to_owned(), service: String::new(), for_models: true };
-                self.proxy.callers.admit(&caller).await.map(|_| caller)
+                self.proxy.callers.admit(&caller).await.map(|grant| User { name: grant.user.clone(), caller })
             }
             None => Err(Refusal::new(
                 StatusCode::UNAUTHORIZED,
@@ -104,7 +109,7 @@ impl OpenAi {
 
     async fn list(&self, login: &Login, wanted: &str) -> Result<Response<Body>, Refusal> {
         let own = match login {
-            Ok(caller) => {
+            Ok(User { caller, .. }) => {
                 let all = Caller { service: Caller::ALL_MODELS.to_owned(), ..caller.clone() };
                 self.proxy.callers.check(&all).await?.services.clone()
             }
@@ -131,8 +136,10 @@ impl OpenAi {
         body: Body,
         visit: &Arc<Visit>,
     ) -> Result<Response<Body>, Refusal> {
-        let room = if login.is_ok() { &self.for_users } else { &self.for_strangers };
-        let mut held = room.read(body).await?;
+        let mut held = match login {
+            Ok(user) => self.for_users.read(&user.name, body).await?,
+            Err(_) => self.for_strangers.read(&visit.peer.to_string(), body).await?,
+        };
         let prompt = Prompt::read(&held.bytes).map_err(|why| Refusal::new(StatusCode::BAD_REQUEST, why))?;
         let no_model =
             || Refusal::new(StatusCode::BAD_REQUEST, "model: must be a name; GET /v1/models lists them");
@@ -163,7 +170,7 @@ impl OpenAi {
             return Err(unknown_model(login));
         }
         let routes = &self.proxy.routes;
-        if let Ok(caller) = login {
+        if let Ok(User { caller, .. }) = login {
             let caller = Caller { service: model.to_owned(), ..caller.clone() };
             match self.proxy.callers.admit(&caller).await {
                 Ok(grant) => {

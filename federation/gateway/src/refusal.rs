@@ -11,6 +11,7 @@ pub const TOKEN_ADVICE: &str = "send a token of the hub as `Authorization: Beare
 #[derive(Clone, Debug)]
 pub struct Refusal {
     pub status: StatusCode,
+    /// It is logged, so it must quote no token, query or prompt.
     message: String,
     /// The word by which OpenAI's clients tell errors of one status apart.
     code: Option<&'static str>,
@@ -39,6 +40,7 @@ impl Refusal {
     }
 
     pub fn into_response(self, dialect: Dialect, has_request_body: bool) -> Response<Body> {
+        tracing::debug!(code = self.status.as_u16(), reason = ?self.message, "request refused");
         let response = Response::builder().status(self.status).header(CONTENT_TYPE, "application/json");
         let response = match self.status {
             StatusCode::UNAUTHORIZED => response.header(WWW_AUTHENTICATE, "Bearer"),
