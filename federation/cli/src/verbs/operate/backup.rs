@@ -15,12 +15,13 @@ use muster_controller::backup::{Check, INCOMPLETE_SUFFIX, Label};
 
 use crate::client::Api;
 use crate::exit::{Exit, Failure};
+use crate::verbs::print::screen;
 use crate::verbs::requests::hub::HubArgs;
 
 /// Arguments of `muster backup`.
 #[derive(Args)]
 #[command(
-    after_help = "Secrets stay encrypted in the backup: keep the hub's key file (keys/secrets.key) in another place. `muster restore` makes a new hub from both.\n\nExit code: 1 if stored files are lost. The backup without them is FILE.incomplete, and FILE stays as it was."
+    after_help = "Secrets stay encrypted in the backup: keep the hub's key file (keys/secrets.key) in another place. `muster restore` makes a new hub from both.\n\nExit code: 1 if stored files are lost. The backup without them is FILE.incomplete, and FILE stays as it was. Also 1 if the history has a gap; FILE is then written, and can be restored."
 )]
 pub struct BackupArgs {
     /// File to write; `-` for standard output
@@ -57,7 +58,12 @@ pub async fn run(args: BackupArgs) -> anyhow::Result<Exit> {
     let label = taken?;
     let name = final_path(&args.file, &label).display().to_string();
     check_complete(&label, &name)?;
-    eprintln!("{name}: revision {} of {}, {} bytes", label.revision, label.time, label.content_bytes());
+    screen::warn(&format!(
+        "{name}: revision {} of {}, {} bytes",
+        label.revision,
+        label.time,
+        label.content_bytes()
+    ));
     Ok(Exit::Done)
 }
 
@@ -83,9 +89,18 @@ fn final_path(file: &Path, label: &Label) -> PathBuf {
 }
 
 fn check_complete(label: &Label, name: &str) -> Result<(), Failure> {
-    let Some(losses) = label.losses() else { return Ok(()) };
+    let Some(losses) = label.losses() else { return check_history(label, name) };
     Err(Failure::negative(format!(
         "{name} lacks files that the hub has lost: {losses}; send them again or remove them, and take another backup"
+    )))
+}
+
+/// A gap may be permanent, and the state matters more. Such a backup therefore keeps its name, and can be restored.
+fn check_history(label: &Label, name: &str) -> Result<(), Failure> {
+    let Some(problem) = &label.history_problem else { return Ok(()) };
+    Err(Failure::negative(format!(
+        "{name} can be restored, but its history is incomplete ({problem}); `muster audit verify` names the damaged hub \
+         replicas. If none has these records, use --no-history"
     )))
 }
 
@@ -111,13 +126,7 @@ async fn copy(api: &Api, uri: &str, out: &mut dyn Write) -> Result<Label, Failur
     }
     out.flush().map_err(|error| Failure::input(format!("cannot write the backup: {error}")))?;
     bar.finish_and_clear();
-    let label = check.finish().map_err(|error| broken(&error))?;
-    if let Some(problem) = &label.history_problem {
-        eprintln!(
-            "muster: warning: the backup's history is incomplete ({problem}); see `muster audit verify`"
-        );
-    }
-    Ok(label)
+    check.finish().map_err(|error| broken(&error))
 }
 
 /// Returns a progress bar, hidden unless stderr is a terminal.

@@ -73,7 +73,7 @@ pub async fn run(args: InspectArgs) -> anyhow::Result<Exit> {
                 None => snapshot_text(&report),
             };
             screen::print(&text)?;
-            Ok(if report.lacks.is_empty() { Exit::Done } else { Exit::No })
+            Ok(if is_complete(&report) { Exit::Done } else { Exit::No })
         }
     }
 }
@@ -133,10 +133,14 @@ fn range(ends: Option<(u64, u64)>) -> String {
     ends.map_or_else(|| "-".to_owned(), |(first, last)| format!("{first} to {last}"))
 }
 
+fn is_complete(report: &SnapshotReport) -> bool {
+    report.lacks.is_empty() && report.history_problem.is_none()
+}
+
 fn snapshot_text(report: &SnapshotReport) -> String {
     let rows: Vec<_> =
         report.objects.iter().map(|(kind, count)| vec![kind.clone(), count.to_string()]).collect();
-    let verdict = if report.lacks.is_empty() { "It checks out" } else { "It is incomplete" };
+    let verdict = if is_complete(report) { "It checks out" } else { "It is incomplete" };
     let mut gaps: String =
         report.lacks.iter().map(|name| format!("It lacks: {}\n", screen::harmless(name))).collect();
     if let Some(problem) = &report.history_problem {

@@ -83,9 +83,8 @@ impl Backups {
         all.retain(|saved| saved.time <= time);
         *status = BackupStatus { newest: newest_complete(&all), problem: None };
         if let Some(last) = all.last().filter(|last| time < self.due_after(last.time)) {
-            if !last.is_complete {
-                status.problem = problem_of(&destination.label(*last).await?);
-            }
+            // The name does not show a gap in the history.
+            status.problem = problem_of(&destination.label(*last).await?);
             return Ok(self.due_after(last.time));
         }
 
