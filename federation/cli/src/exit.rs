@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use nix::errno::Errno;
 
-use crate::verbs::print::screen::{harmless, harmless_lines, warn};
+use crate::verbs::print::screen::{harmless, warn};
 
 /// How a command ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,7 +91,7 @@ pub fn report(error: &anyhow::Error) -> ExitCode {
         error.chain().find_map(|cause| cause.downcast_ref::<Failure>()).map_or(70, |failure| failure.code);
     let mut causes: Vec<String> = error.chain().map(ToString::to_string).collect();
     causes.dedup();
-    let text = harmless_lines(&causes.join(": "));
+    let text = causes.join(": ");
     warn(&format!("muster: {text}{}", advice(&text, code)));
     ExitCode::from(code)
 }
@@ -112,6 +112,12 @@ fn advice(text: &str, code: u8) -> &'static str {
 
 /// Prints a usage error, or the help that was asked for, and ends the process.
 pub fn usage(error: &clap::Error) -> ! {
+    // On a terminal, clap would quote an argument with its control characters.
+    if error.use_stderr() && std::env::args_os().any(|word| word.to_string_lossy().contains(char::is_control))
+    {
+        warn(error.to_string().trim_end());
+        std::process::exit(64);
+    }
     // Nothing can be done if stderr is closed.
     let _ = error.print();
     std::process::exit(if error.use_stderr() { 64 } else { 0 });

@@ -338,7 +338,7 @@ async fn tell(api: &Api, name: &str, book: &Value, done: &Import) {
     });
     let told = api.request(Method::POST, "/api/v1/namespaces/default/events", Some(&event)).await;
     if let Err(failure) = told.and_then(|reply| reply.json()) {
-        eprintln!("muster: the prices are stored; their event could not be recorded: {failure}");
+        screen::warn(&format!("muster: the prices are stored; their event could not be recorded: {failure}"));
     }
 }
 

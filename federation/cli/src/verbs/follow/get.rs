@@ -144,7 +144,7 @@ async fn tables(api: &Api, listings: &[Listing]) -> anyhow::Result<Exit> {
                 }
                 Err(failure) => {
                     if let Some(earlier) = failed.replace(failure) {
-                        eprintln!("muster: {earlier}");
+                        screen::warn(&format!("muster: {earlier}"));
                     }
                 }
             }
@@ -159,7 +159,7 @@ async fn tables(api: &Api, listings: &[Listing]) -> anyhow::Result<Exit> {
     }
     if !printed {
         match listings {
-            [listing] => eprintln!("{}", nothing(listing)),
+            [listing] => screen::warn(&nothing(listing)),
             _ => eprintln!("no objects found"),
         }
     }

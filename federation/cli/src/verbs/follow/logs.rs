@@ -22,6 +22,7 @@ use crate::exit::{Exit, Failure};
 use crate::verbs::data::servers::{self, Server};
 use crate::verbs::input::pick::{JobName, WORK, WorkKind};
 use crate::verbs::jobs::pipeline_steps;
+use crate::verbs::print::screen;
 use crate::verbs::print::screen::warn;
 use crate::verbs::requests::hub::HubArgs;
 use muster_api::url::{escape, with_query};
@@ -298,7 +299,7 @@ async fn ranks(api: &Api, part: &LogPart, pods: &[JobPod]) -> anyhow::Result<Exi
     for pod in pods {
         let prefix = Prefix::Rank.of(pod).unwrap_or_default();
         if let Err(failure) = copy(api, &LogStreams::default(), part, &pod.name, Some(&prefix)).await {
-            eprintln!("{prefix}{failure}");
+            screen::warn(&format!("{prefix}{failure}"));
             missing += 1;
         }
     }

@@ -13,9 +13,10 @@ pub fn say(line: &str) {
     let _ = writeln!(std::io::stdout(), "{line}");
 }
 
-/// Prints a line to standard error and ignores write errors.
+/// Prints a line to standard error and ignores write errors. Messages quote files and other users, so control characters are
+/// escaped here, for all of them.
 pub fn warn(line: &str) {
-    let _ = writeln!(std::io::stderr(), "{line}");
+    let _ = writeln!(std::io::stderr(), "{}", harmless_lines(line));
 }
 
 /// Prints bytes as they are, at once.

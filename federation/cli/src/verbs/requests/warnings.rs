@@ -1,11 +1,12 @@
 //! `Warning` headers in the hub's responses.
 
 use crate::client::Reply;
+use crate::verbs::print::screen;
 
 /// Prints each `Warning` header (RFC 7234: `299 - "text"`) to standard error.
 pub fn print(reply: &Reply) {
     for warning in &reply.warnings {
-        eprintln!("muster: warning: {}", text(warning));
+        screen::warn(&format!("muster: warning: {}", text(warning)));
     }
 }
 

@@ -97,7 +97,7 @@ impl Printer<'_> {
     fn print_list(&mut self, list: &mut Value) -> anyhow::Result<()> {
         if self.listing.is_table() {
             if list["rows"].as_array().is_none_or(Vec::is_empty) {
-                eprintln!("{}; watching for new ones", nothing(self.listing));
+                screen::warn(&format!("{}; watching for new ones", nothing(self.listing)));
             }
             return self.print(list);
         }
