@@ -9,6 +9,7 @@ use muster_backend_kubernetes::{Access, KubernetesSettings};
 use muster_backend_process::{ProcessSettings, ShimCommand, UidRange};
 use muster_backend_slurm::SlurmSettings;
 use muster_chaos_inject::GuardCommand;
+use tokio_util::sync::CancellationToken;
 
 use crate::inventory::MemberEntry;
 use crate::spot::MetadataConfig;
@@ -34,6 +35,8 @@ pub struct AgentConfig {
     /// The users for pods that run as processes; none: the agent's own.
     pub uid_range: Option<UidRange>,
     pub on_shutdown: OnShutdown,
+    /// If this is cancelled before the shutdown, pods keep running whatever `on_shutdown` says.
+    pub restart: CancellationToken,
     /// The NVIDIA Management Library; none: the one that the driver installed.
     pub nvml: Option<PathBuf>,
     /// The command for the guard that freezes this agent during fault injection.
@@ -77,6 +80,11 @@ pub enum OnShutdown {
     /// Pods keep running, for the next agent to adopt.
     LeavePods,
 }
+
+/// The agent has lost its Lease. A standby may open the state folder in a few seconds, so all threads must end at once.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error("the Lease muster-agent was not renewed in time")]
+pub struct LeaseLost;
 
 /// The state folder is in use, full or damaged. Attached as context to the error of [`run`](crate::run).
 #[derive(Clone, Debug, thiserror::Error)]

@@ -55,7 +55,7 @@ mod whole_attempt;
 
 pub use crate::config::JoinInfo;
 pub use agent::run;
-pub use config::{AgentConfig, BackendSettings, BadFlag, OnShutdown, UnusableFolder};
+pub use config::{AgentConfig, BackendSettings, BadFlag, LeaseLost, OnShutdown, UnusableFolder};
 pub use data::DISK_NAME_MAX_BYTES;
 pub use faults::{AgentGuard, guard_agent};
 pub use identity::{needs_join, state_folder_id};

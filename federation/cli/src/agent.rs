@@ -1,6 +1,7 @@
 //! `muster agent` and `muster shim`: the member's side.
 
 use std::net::SocketAddr;
+use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -12,7 +13,8 @@ use muster_backend_kubernetes::fence::{self, PodKey, Sidecar};
 use muster_backend_kubernetes::{Access, ConnectError};
 use muster_backend_process::ShimCommand;
 use muster_member_agent::{
-    AgentConfig, BadFlag, Cloud, GuardCommand, JoinInfo, MetadataConfig, OnShutdown, Refused, UnusableFolder,
+    AgentConfig, BadFlag, Cloud, GuardCommand, JoinInfo, LeaseLost, MetadataConfig, OnShutdown, Refused,
+    UnusableFolder,
 };
 use muster_model::{UseReport, variable};
 use tokio::task::JoinSet;
@@ -209,7 +211,7 @@ pub fn fence(args: FenceArgs) -> ExitCode {
             fence::run(Sidecar { pod, key, agent, grace_ms, folder, last_words: fence::LAST_WORDS.into() })
         }
         Err(error) => {
-            eprintln!("muster fence: MUSTER_FENCE_KEY: {error}");
+            screen::warn(&format!("muster fence: MUSTER_FENCE_KEY: {error}"));
             ExitCode::from(64)
         }
     }
@@ -264,8 +266,12 @@ async fn stop_for_new_token(file: PathBuf, token: String, cancel: CancellationTo
 
 /// Runs the member's agent, or those of a group until one fails.
 async fn serve(args: &AgentArgs, cancel: CancellationToken) -> anyhow::Result<()> {
+    let restart = parent::restart_token(cancel.clone())?;
     let Some(folder) = args.state.as_ref().filter(|_| !args.group.is_empty()) else {
-        return muster_member_agent::run(config(args)?, cancel).await.map_err(with_code);
+        return match muster_member_agent::run(config(args, &restart)?, cancel.clone()).await {
+            Err(error) if error.is::<LeaseLost>() && !cancel.is_cancelled() => become_standby(),
+            ended => ended.map_err(with_code),
+        };
     };
     let mut agents = JoinSet::new();
     for name in &args.group {
@@ -276,13 +282,21 @@ async fn serve(args: &AgentArgs, cancel: CancellationToken) -> anyhow::Result<()
             token: std::env::var(parent::token_variable(name)).ok(),
             ..args.clone()
         };
-        let agent = muster_member_agent::run(config(&member)?, cancel.clone());
+        let agent = muster_member_agent::run(config(&member, &restart)?, cancel.clone());
         agents.spawn(agent.instrument(tracing::info_span!("member", member = name)));
     }
     while let Some(ended) = agents.join_next().await {
         ended?.map_err(with_code)?;
     }
     Ok(())
+}
+
+/// Starts this program again in the same process, where it waits for the Lease. Like an exit, that ends all threads and
+/// closes all files, but Kubernetes counts no crash and adds no back-off.
+fn become_standby() -> anyhow::Result<()> {
+    let exe = std::env::current_exe().context("this executable's own path")?;
+    let error = std::process::Command::new(exe).args(std::env::args_os().skip(1)).exec();
+    Err(error).context("agent: start again as a standby")
 }
 
 /// Attaches the matching exit code to a startup error.
@@ -305,7 +319,7 @@ fn with_code(error: anyhow::Error) -> anyhow::Error {
     error.context("agent")
 }
 
-fn config(args: &AgentArgs) -> anyhow::Result<AgentConfig> {
+fn config(args: &AgentArgs, restart: &CancellationToken) -> anyhow::Result<AgentConfig> {
     let entry = entry(args)?;
     let state = match &args.state {
         Some(state) => state.clone(),
@@ -350,6 +364,7 @@ fn config(args: &AgentArgs) -> anyhow::Result<AgentConfig> {
         state,
         access: Access { kubeconfig: args.kubeconfig.clone(), context },
         on_shutdown,
+        restart: restart.clone(),
         replica: args.replica.clone(),
         settings,
         uid_range: entry.as_ref().and_then(|entry| entry.uid_range),
@@ -397,9 +412,8 @@ fn default_state(name: &str) -> anyhow::Result<PathBuf> {
 
 /// Starts the same command again in a session of its own, with the token in its environment and its log in the state folder.
 fn detach(args: &AgentArgs) -> anyhow::Result<Exit> {
-    use std::os::unix::process::CommandExt;
     // Report command line errors here, before output goes to the log.
-    let state = config(args)?.state;
+    let state = config(args, &CancellationToken::new())?.state;
     let unusable = |error: std::io::Error| {
         Failure::state(format!("state folder {}: {error}; choose another with --state", state.display()))
     };

@@ -19,6 +19,19 @@ pub fn shutdown_token() -> anyhow::Result<CancellationToken> {
     Ok(token)
 }
 
+/// Returns a token that SIGUSR1 cancels, just before it cancels `shutdown`.
+pub fn restart_token(shutdown: CancellationToken) -> anyhow::Result<CancellationToken> {
+    let token = CancellationToken::new();
+    let mut asked = signal(SignalKind::user_defined1())?;
+    let restart = token.clone();
+    tokio::spawn(async move {
+        asked.recv().await;
+        restart.cancel();
+        shutdown.cancel();
+    });
+    Ok(token)
+}
+
 /// Returns when the parent's pipe on standard input closes. Never returns if `with_parent` is false.
 pub async fn parent_gone(with_parent: bool) {
     if !with_parent {

@@ -185,6 +185,7 @@ impl Proxy {
     ) -> Result<(Response<Incoming>, Flight), Refusal> {
         let mut flight = service.begin().map_err(too_many)?;
         let began = Instant::now();
+        let mut for_restarts = Duration::ZERO;
         loop {
             let mut tried = Vec::new();
             let mut last_miss = None;
@@ -203,7 +204,11 @@ impl Proxy {
                 self.routes.hurry();
             }
             let route = service.route();
-            if began.elapsed() >= self.patience(&route) {
+            // The replica of an agent that restarts is healthy, so that wait does not count.
+            if route.replicas.iter().any(|replica| self.tunnels.is_restarting(&replica.member)) {
+                for_restarts = began.elapsed();
+            }
+            if began.elapsed() >= self.patience(&route, for_restarts) {
                 return Err(no_replica(&route, last_miss));
             }
             // This wait has its own limit, and ends with an answer that has the reason.
@@ -213,9 +218,11 @@ impl Proxy {
     }
 
     /// Returns the time for which a request waits for a ready replica.
-    fn patience(&self, route: &ServiceRoute) -> Duration {
+    fn patience(&self, route: &ServiceRoute, for_restarts: Duration) -> Duration {
         let usual = if route.wakes { self.config.wake_timeout } else { self.config.replica_wait };
-        usual.min(route.timeout_seconds.map_or(Duration::MAX, Duration::from_secs))
+        usual
+            .saturating_add(for_restarts)
+            .min(route.timeout_seconds.map_or(Duration::MAX, Duration::from_secs))
     }
 
     async fn send(

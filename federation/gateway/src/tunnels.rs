@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use axum::body::Body;
@@ -28,12 +28,16 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 use crate::sockets::{Arrival, HANDSHAKE_TIMEOUT, Port};
 
 const MEMBER_URI: &str = "spiffe://muster/member/";
+/// An agent gives its open requests 110 s, and the next one needs time to start.
+const RESTART_MAX: Duration = Duration::from_secs(150);
 
 /// The tunnel of each member.
 pub struct Tunnels {
     own: rcgen::CertifiedKey<rcgen::KeyPair>,
     trust: Mutex<Option<Trust>>,
     open: RwLock<BTreeMap<String, Tunnel>>,
+    /// When the agents of members without a new tunnel said that they are stopping.
+    left: Mutex<BTreeMap<String, Instant>>,
 }
 
 struct Trust {
@@ -54,7 +58,7 @@ struct Tunnel {
 impl Tunnels {
     pub fn new() -> anyhow::Result<Tunnels> {
         let own = rcgen::generate_simple_self_signed(["muster-gateway".to_owned()])?;
-        Ok(Tunnels { own, trust: Mutex::default(), open: RwLock::default() })
+        Ok(Tunnels { own, trust: Mutex::default(), open: RwLock::default(), left: Mutex::default() })
     }
 
     /// Returns the hash by which agents know this gateway.
@@ -76,9 +80,17 @@ impl Tunnels {
         is_usable.then(|| tunnel.sender.clone())
     }
 
-    /// Closes a member's tunnel once its open requests have ended.
+    /// Closes the tunnel of an agent that is stopping, once its open requests have ended.
     pub fn close(&self, member: &str) {
         self.open.write().remove(member);
+        let mut left = self.left.lock();
+        left.retain(|_, since| since.elapsed() < RESTART_MAX);
+        left.insert(member.to_owned(), Instant::now());
+    }
+
+    /// Whether a member's agent has left its pods to the next one, which has no tunnel yet.
+    pub fn is_restarting(&self, member: &str) -> bool {
+        self.left.lock().get(member).is_some_and(|since| since.elapsed() < RESTART_MAX)
     }
 
     /// Takes the hub's authorities. After a change, and once a minute, it drops the tunnels that they do not vouch for.
@@ -137,6 +149,7 @@ impl Tunnels {
             open.get(&member).is_some_and(|other| other.issued_ms > issued_ms && !other.sender.is_closed());
         anyhow::ensure!(!has_newer, "the member {member} has a tunnel with a newer certificate");
         tracing::info!(member, "tunnel open");
+        self.left.lock().remove(&member);
         open.insert(member, Tunnel { sender, certificate, issued_ms });
         Ok(())
     }

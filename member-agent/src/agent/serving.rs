@@ -7,6 +7,7 @@ use muster_model::kinds;
 use tokio_util::sync::CancellationToken;
 
 use super::Agent;
+use crate::config::{AgentConfig, OnShutdown};
 use crate::events::Inbox;
 
 impl Agent {
@@ -17,20 +18,27 @@ impl Agent {
         self.machine.pods().filter(is_it).last().and_then(|view| self.pods.id(view.id))
     }
 
-    /// Runs until `shutdown`, and then until the open requests are answered.
-    pub(super) async fn run_and_leave_pods(
+    /// Runs until `shutdown`, and then until the pods have stopped or, if they stay, their open requests are answered.
+    pub(super) async fn run_until_shutdown(
         self,
         inbox: Inbox,
         shutdown: CancellationToken,
+        config: &AgentConfig,
     ) -> anyhow::Result<()> {
         let replicas = self.pods.replicas.clone();
+        let stop_pods = CancellationToken::new();
         let drained = async {
             shutdown.cancelled().await;
+            if config.on_shutdown == OnShutdown::StopPods && !config.restart.is_cancelled() {
+                stop_pods.cancel();
+                return std::future::pending().await;
+            }
             replicas.drain_all().await;
         };
         tokio::select! {
-            ended = self.run(inbox, CancellationToken::new()) => ended,
+            biased;
             () = drained => Ok(()),
+            ended = self.run(inbox, stop_pods.clone()) => ended,
         }
     }
 

@@ -15,6 +15,8 @@ use super::{CONTACT_FILE, ENTRY_FILE, JOIN_FILE};
 const PID_FILE: &str = "pid";
 /// An agent gives its pods some time to end.
 const STOP_PATIENCE: Duration = Duration::from_secs(90);
+/// An agent gives its open requests 110 s.
+const RESTART_PATIENCE: Duration = Duration::from_secs(120);
 const NO_SYSTEMD: &str =
     "no systemd is available, so the agent runs in the background; repeat the command after a reboot";
 const NO_LINGER: &str =
@@ -39,6 +41,11 @@ impl Service {
     /// Replaces a running agent, whose pods the new one adopts. Returns warnings.
     pub(super) fn restart(&self) -> anyhow::Result<Vec<String>> {
         // SIGTERM would end the pods.
+        self.signal_background(Signal::SIGUSR1);
+        let began = std::time::Instant::now();
+        while self.background().is_some() && began.elapsed() < RESTART_PATIENCE {
+            std::thread::sleep(Duration::from_millis(100));
+        }
         self.signal_background(Signal::SIGKILL);
         if !self.has_systemd {
             self.start_background()?;
@@ -111,7 +118,7 @@ impl Service {
             "[Unit]\nDescription=Muster member {}\nConditionHost={}\nAfter=network-online.target\nStartLimitIntervalSec=0\n\n\
              [Service]\nEnvironmentFile={folder}/{JOIN_FILE}\nExecStart={folder}/muster {arguments} $MUSTER_JOIN_ARGS\n\
              Restart=always\nRestartSec=2\nRestartPreventExitStatus=64 65 77\n\
-             KillMode=process\nRestartKillSignal=SIGKILL\nSuccessExitStatus=SIGKILL\nOOMPolicy=continue\n\
+             KillMode=process\nRestartKillSignal=SIGUSR1\nSuccessExitStatus=SIGKILL SIGUSR1\nTimeoutStopSec=120\nOOMPolicy=continue\n\
              Delegate=yes\nTasksMax=infinity\nLimitNOFILE=65536\nLimitMEMLOCK=infinity\n\n\
              [Install]\nWantedBy={target}\n",
             self.name,

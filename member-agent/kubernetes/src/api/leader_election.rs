@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!  wait   the Lease is free, or has not changed for 15 s ------> taken
-//!  hold   renewed every 2 s; not renewed for 10 s, or taken ---> over, and whoever held it ends
+//!  hold   renewed every 2 s; not renewed for 10 s, or taken ---> over, and whoever held it waits again
 //! ```
 //!
 //! Each side counts by its own clock, as client-go's leader election does it: no clock is compared with another.
@@ -32,7 +32,7 @@ const EVERY: Duration = Duration::from_secs(2);
 const PATIENCE: Duration = Duration::from_secs(3);
 /// A Lease expires after this time without a change.
 const FREE_AFTER: Duration = Duration::from_secs(15);
-/// The holder exits after this time without a renewal. The time left until expiry lets it terminate.
+/// The holder gives up after this time without a renewal. The time left until expiry lets its threads end.
 const OVER_AFTER: Duration = Duration::from_secs(10);
 const WORKS: &str = "active";
 

@@ -36,6 +36,7 @@ pub fn config(state: &Path, hub: &TestHub, backend: Backend) -> AgentConfig {
         uid_range: None,
         access: muster_backend_kubernetes::Access::default(),
         on_shutdown: muster_member_agent::OnShutdown::StopPods,
+        restart: tokio_util::sync::CancellationToken::new(),
         name: "m".to_owned(),
         state: state.to_owned(),
         entry: Some(MemberEntry {
