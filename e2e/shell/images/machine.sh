@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2016,SC2119
-# One machine runs images, as root or, with the argument `user`, as an ordinary user.
+# One machine runs images, as root, as an ordinary `user`, or as root with a uid for each `team`. The argument says which.
 # shellcheck source=e2e/shell/images/common.sh
 . "$CHECKOUT/e2e/shell/images/common.sh"
 trap clean_up EXIT
@@ -8,11 +8,15 @@ start_hub
 
 as=()
 table=()
+range=
 if [ "$1" = user ]; then
     share_executable
     install -d -o 4321 -m 700 box
     delegate 4321 memory cpu
     as=(in_cgroups setpriv --reuid 4321 --regid 4321 --clear-groups)
+    table=(--one-user)
+elif [ "$1" = team ]; then
+    range='uidRange: {first: 200000, last: 200099},'
     table=(--one-user)
 fi
 
@@ -41,8 +45,8 @@ cp -a /dev/{null,zero,full,random,urandom,tty,ptmx,fd} dev
 cp -a /dev/zero dev/infiniband/uverbs0
 mount --bind /dev/pts dev/pts
 mount --rbind dev /dev
-ENTRY="limits: true, nodes: [{count: 1, cpu: '8', memory: 8Gi, gpu: {model: NVIDIA-L4, count: 2}}],
-    images: {rdma: true, certificates: $PWD/site.pem, cdiFolders: [$PWD/cdi], shared: [{path: $PWD/site}]}"
+ENTRY="$range limits: true, nodes: [{count: 1, cpu: '8', memory: 8Gi, gpu: {model: NVIDIA-L4, count: 2}}],
+    images: {maxProcesses: 500, rdma: true, certificates: $PWD/site.pem, cdiFolders: [$PWD/cdi], shared: [{path: $PWD/site}]}"
 agent box "$ENTRY" "${as[@]}"
 python3 "$HERE/table.py" "${table[@]}"
 
@@ -92,6 +96,14 @@ eventually prints 'train.*/srv/app.*image' muster exec job/train -- sh -c 'hostn
 prints /dev/tty script -qec 'muster exec -it job/train -- tty' /dev/null
 refuses 'nothing: No such file' muster exec job/train -- nothing
 prints 'Seccomp:.2' muster exec job/train -- grep Seccomp: /proc/self/status
+# Root is limited by a cgroup, and any other user by the kernel's count.
+if [ "$1" = root ]; then
+    prints '^500$' muster exec job/train -- find /sys/fs/cgroup -name pids.max -exec cat {} +
+    devices=$(cat box/pods/*/spec.json | jq -r 'select(.pod.name | startswith("train")) | .containers[0].cgroup.V1.devices // empty')
+    [ ! -d /sys/fs/cgroup/devices ] || prints 'c 1:3 rw' cat "$devices/devices.list"
+else
+    prints 'processes +500 +500' muster exec job/train -- cat /proc/self/limits
+fi
 muster delete job first
 eventually prints 'checkpoint: .* old' sh -c 'muster wait train --timeout 1s || true'
 muster cluster drain box --wait

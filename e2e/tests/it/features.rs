@@ -45,6 +45,16 @@ mod full {
     }
 
     #[test]
+    fn a_machine_with_a_uid_range_matches_the_column_of_images() {
+        super::passes("teams");
+    }
+
+    #[test]
+    fn pods_behave_as_on_kubernetes_under_a_teams_uid() {
+        crate::images::passes("machine.sh team");
+    }
+
+    #[test]
     fn a_cluster_matches_its_column() {
         let Some(clusters) = clusters() else { return };
         let home = tempfile::tempdir().unwrap();

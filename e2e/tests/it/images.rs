@@ -4,7 +4,7 @@ use muster_e2e::tools::{Tool, or_skip};
 
 use crate::sandbox;
 
-fn passes(session: &str) {
+pub fn passes(session: &str) {
     let Some([kubectl]) = or_skip([Tool::Kubectl134]) else { return };
     if !sandbox::is_available() {
         return;
@@ -24,6 +24,11 @@ fn pods_behave_as_on_kubernetes_under_root() {
 #[test]
 fn pods_behave_as_on_kubernetes_under_an_ordinary_user() {
     passes("machine.sh user");
+}
+
+#[test]
+fn a_uid_range_separates_teams_and_spares_running_pods() {
+    passes("teams.sh");
 }
 
 #[test]
