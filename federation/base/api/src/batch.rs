@@ -26,6 +26,9 @@ pub struct BatchedRequest {
     /// The body as JSON text. That of a `PATCH` is a merge patch.
     #[serde(default)]
     pub body: String,
+    /// The `Idempotency-Key` of a create, which makes it safe to repeat.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub idempotency_key: Option<String>,
 }
 
 impl BatchedRequest {

@@ -5,6 +5,8 @@ use serde::{Deserialize, Serialize};
 
 /// Marks the requests that `muster console` forwards for a browser. Like those with a cookie, they get no credentials.
 pub const BROWSER_HEADER: &str = "muster-browser";
+/// In a request, asks for the URLs of the hub's replicas. In a successful answer, lists them with commas.
+pub const REPLICAS_HEADER: &str = "muster-replicas";
 
 /// A code that opens one session, with the credential that asked for it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]

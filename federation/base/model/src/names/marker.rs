@@ -19,3 +19,8 @@ pub const ATTEMPT_FINALIZER: &str = "muster.sh/attempt";
 pub const START_GATE: &str = "muster.sh/start";
 /// The taint of a Node with a notice: `rebalance`, or `terminate` with an optional `-UNIX_SECONDS`.
 pub const SPOT_NOTICE: &str = "muster.sh/spot-notice";
+
+// In a kubeconfig
+
+/// The extension of a cluster that lists the hub's replicas.
+pub const REPLICAS_EXTENSION: &str = "muster.sh/replicas";

@@ -16,6 +16,7 @@ use axum::routing::{MethodRouter, any};
 use bytes::Bytes;
 use http::request::Parts;
 use http::{Method, Response, StatusCode, Version};
+use muster_api::sessions::REPLICAS_HEADER;
 use muster_files::PACK_BYTES_MAX;
 use muster_kubeapi::access::{Action, Freshness};
 use muster_kubeapi::path::{self, Request, Route};
@@ -25,7 +26,7 @@ use muster_strangers::Visitor;
 use tracing::Instrument;
 
 use super::access::permit::{Need, Permit, guard, permit};
-use super::access::{reviews, session};
+use super::access::{expiry, reviews, session};
 use super::http::call::{Call, read_body};
 use super::http::gate::Pool;
 use super::http::respond::{self, Answered};
@@ -73,21 +74,38 @@ async fn handle(State(api): State<Arc<Api>>, request: axum::extract::Request) ->
     let method = parts.method.clone();
     let is_http1 = parts.version < Version::HTTP_2;
     let is_browser = session::cookie(&api, &parts).is_some();
+    // A logout succeeds without a credential, and strangers must not learn the addresses.
+    let wants_replicas = parts.headers.contains_key(REPLICAS_HEADER) && method != Method::DELETE;
     let began = Instant::now();
     // A span's fields are formatted even if no line follows, so this one has only a number.
     let id = NEXT_REQUEST.fetch_add(1, Ordering::Relaxed);
     let span = tracing::info_span!("request", id);
+    let warning = expiry::warning(&api, &parts);
     let answered = Box::pin(identified(&api, parts, &mut body)).instrument(span.clone()).await;
     let mut response = answered.unwrap_or_else(|status| respond::failure(&status));
     span.in_scope(|| tracing::debug!(code = response.status().as_u16(), "request answered"));
+    response = respond::with_warnings(response, warning.as_slice());
     if is_browser {
         muster_console::protect(response.headers_mut());
+    }
+    if wants_replicas && response.status().is_success() {
+        list_replicas(&api, &mut response);
     }
     api.hub.meters().request(&method, response.status(), began.elapsed());
     if is_http1 {
         unread_body::discard(body, api.limits.body_max_bytes, &mut response).await;
     }
     response
+}
+
+/// Tells a client the addresses at which it can go on if this replica fails.
+fn list_replicas(api: &Api, response: &mut Response<Body>) {
+    let set = api.hub.peers().set();
+    let staying = set.replicas.iter().filter(|replica| Some(replica.id) != set.leaving);
+    let urls: Vec<String> = staying.map(|replica| format!("https://{}", replica.api)).collect();
+    if let Ok(list) = urls.join(",").parse() {
+        response.headers_mut().insert(REPLICAS_HEADER, list);
+    }
 }
 
 /// Serves health and version, which need no authentication.

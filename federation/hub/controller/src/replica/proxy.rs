@@ -81,9 +81,11 @@ impl Proxy {
 
 fn to_http(request: HttpRequest) -> Result<http::Request<Body>, http::Error> {
     let mut builder = http::Request::builder().method(request.method.as_str()).uri(request.uri);
-    for (name, value) in
-        [(http::header::ACCEPT, request.accept), (http::header::CONTENT_TYPE, request.content_type)]
-    {
+    for (name, value) in [
+        (http::header::ACCEPT, request.accept),
+        (http::header::CONTENT_TYPE, request.content_type),
+        (http::HeaderName::from_static("idempotency-key"), request.idempotency_key),
+    ] {
         if !value.is_empty() {
             builder = builder.header(name, value);
         }

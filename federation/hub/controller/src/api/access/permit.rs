@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use axum::body::Body;
+use bytes::Bytes;
 use futures::StreamExt;
 use http::request::Parts;
 use muster_core::State;
@@ -49,6 +50,13 @@ pub struct Permit {
 enum Refusal {
     Login(LoginError),
     Denied(Box<(User, Action)>),
+}
+
+/// The reason why a stream may not go on.
+enum Lapse {
+    Refused,
+    /// This replica cannot confirm that its roles are current.
+    Unconfirmed,
 }
 
 impl Need {
@@ -98,29 +106,38 @@ pub async fn withdrawn(call: &Call, need: &Need) {
 /// Ends a response when its request is no longer permitted. No data passes while a check is due.
 pub fn guard(call: Call, need: Need, body: Body) -> Body {
     let start = (body.into_data_stream(), Instant::now() + RECHECK_INTERVAL, Box::new((call, need)));
-    Body::from_stream(futures::stream::unfold(start, |(mut chunks, mut due, request)| async move {
-        let mut next = None;
+    Body::from_stream(futures::stream::try_unfold(start, |(mut chunks, mut due, request)| async move {
+        let mut next: Option<Option<Result<Bytes, axum::Error>>> = None;
         loop {
             if Instant::now() >= due {
-                recheck(&request.0, &request.1).await.ok()?;
-                due = Instant::now() + RECHECK_INTERVAL;
+                match recheck(&request.0, &request.1).await {
+                    Ok(()) => due = Instant::now() + RECHECK_INTERVAL,
+                    // Clients resume a watch that ends, but they would take a log for complete.
+                    Err(Lapse::Unconfirmed) if request.0.parts.uri.path().ends_with("/log") => {
+                        return Err(axum::Error::new("this replica has lost its peers"));
+                    }
+                    Err(_) => return Ok(None),
+                }
             }
             match next {
-                Some(chunk) => return Option::map(chunk, |chunk| (chunk, (chunks, due, request))),
+                Some(chunk) => return Ok(chunk.transpose()?.map(|chunk| (chunk, (chunks, due, request)))),
                 None => next = timeout_at(due, chunks.next()).await.ok(),
             }
         }
     }))
 }
 
-async fn recheck(call: &Call, need: &Need) -> Result<(), ()> {
+async fn recheck(call: &Call, need: &Need) -> Result<(), Lapse> {
     let check = async {
         if !call.api.rights.is_fresh() && !may_be_stale(&call.user, need) {
-            call.api.rights.confirm().await.map_err(drop)?;
+            call.api.rights.confirm().await.map_err(|_| Lapse::Unconfirmed)?;
         }
-        decide(&call.api, &call.api.hub.stale(), &call.parts, need).await.map(drop).map_err(drop)
+        decide(&call.api, &call.api.hub.stale(), &call.parts, need)
+            .await
+            .map(drop)
+            .map_err(|_| Lapse::Refused)
     };
-    timeout(RECHECK_TIMEOUT, Box::pin(check)).await.map_err(drop)?
+    timeout(RECHECK_TIMEOUT, Box::pin(check)).await.map_err(|_| Lapse::Unconfirmed)?
 }
 
 /// A forwarded request was checked by its first replica. The credentials from the hub's folder must work without a quorum.

@@ -6,7 +6,7 @@ use axum::body::Body;
 use bytes::Bytes;
 use futures::StreamExt;
 use http::header::{ACCEPT, CONTENT_TYPE, WARNING};
-use http::{HeaderValue, Response, StatusCode};
+use http::{HeaderName, HeaderValue, Response, StatusCode};
 use muster_consensus::ReplicaId;
 use muster_kubeapi::status::Status;
 use muster_proto::hub::pb::http_chunk::Part;
@@ -17,6 +17,7 @@ use tonic::Streaming;
 use super::call::Call;
 use super::refusal;
 use super::respond::{self, Answered};
+use crate::hub::{HubError, never_sent};
 
 /// How long a request waits for a leader that can be reached. Longer than an election.
 pub const PATIENCE: Duration = Duration::from_secs(5);
@@ -43,6 +44,26 @@ pub async fn at_leader(call: &Call, body: &Bytes) -> Option<Answered> {
         }
         tokio::time::sleep(RETRY).await;
     }
+}
+
+/// Forwards a write to the leader, at most once. Returns `None` if this replica leads.
+///
+/// # Errors
+/// 503 without a leader, and 504 if the leader's answer is lost.
+pub async fn write_at_leader(call: &Call, body: &Bytes) -> Result<Option<Response<Body>>, Status> {
+    let own = call.api.hub.id();
+    if leader(call, Instant::now() + PATIENCE).await? == own {
+        return Ok(None);
+    }
+    // The leader does not see the credential, so it must be valid in the newest state. If the leader has just failed,
+    // this read also waits for its successor.
+    call.newest().await?;
+    let confirmed = leader(call, Instant::now() + PATIENCE).await?;
+    if confirmed == own {
+        return Ok(None);
+    }
+    let answered = pass_on(call, confirmed, body.clone()).await;
+    answered.map(Some).map_err(|_| refusal::of_hub(&HubError::Unknown))
 }
 
 /// The leader, once one is known.
@@ -79,8 +100,12 @@ pub async fn pass_on(call: &Call, to: ReplicaId, body: Bytes) -> Answered {
 pub async fn ask(call: &Call, to: ReplicaId, method: &str, uri: String, body: Bytes) -> Answered {
     let request = HttpRequest { method: method.to_owned(), ..as_passed_on(call, uri, &body) };
     let unreachable = |error: tonic::Status| {
+        let advice = match method == "GET" || never_sent(&error) {
+            true => "try again",
+            false => "the outcome is unknown, so check it before you try again",
+        };
         refusal::unavailable(&format!(
-            "the hub replica that can answer was not reached: {}; try again",
+            "the hub replica that can answer was not reached: {}; {advice}",
             error.message()
         ))
     };
@@ -107,6 +132,7 @@ pub fn as_passed_on(call: &Call, uri: String, body: &Bytes) -> HttpRequest {
         uri,
         accept: text(ACCEPT),
         content_type: text(CONTENT_TYPE),
+        idempotency_key: text(HeaderName::from_static("idempotency-key")),
         body: body.to_vec(),
         user: call.user.identity.name.clone(),
         groups: call.user.identity.groups.clone(),

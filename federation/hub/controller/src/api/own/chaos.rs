@@ -295,8 +295,8 @@ fn plan_hash(request: &PlanHashRequest) -> Result<DocumentHash, Status> {
 }
 
 async fn run(call: &Call, name: &str, body: &[u8]) -> Answered {
-    if let Some(answered) = proxy_out::at_leader(call, &bytes::Bytes::copy_from_slice(body)).await {
-        return answered;
+    if let Some(response) = proxy_out::write_at_leader(call, &bytes::Bytes::copy_from_slice(body)).await? {
+        return Ok(response);
     }
     let approved = plan_hash(&parsed(body)?)?;
     let planned = day_plan(call, name).await?.and_then(DayPlan::runnable);

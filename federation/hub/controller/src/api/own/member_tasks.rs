@@ -31,8 +31,8 @@ pub(super) async fn discover(call: &Call, member: MemberName, body: &Bytes) -> A
 }
 
 pub(super) async fn clean(call: &Call, member: MemberName, body: &Bytes) -> Answered {
-    if let Some(answered) = proxy_out::at_leader(call, body).await {
-        return answered;
+    if let Some(response) = proxy_out::write_at_leader(call, body).await? {
+        return Ok(response);
     }
     let state = call.newest().await?;
     let cluster = find(&state, &member)?;

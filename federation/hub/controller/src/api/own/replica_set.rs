@@ -19,7 +19,7 @@ use muster_model::{
 };
 
 use crate::api::http::call::{Call, check_level, parsed};
-use crate::api::http::proxy_out::at_leader;
+use crate::api::http::proxy_out::write_at_leader;
 use crate::api::http::query::decoded;
 use crate::api::http::refusal;
 use crate::api::http::respond::{self, Answered};
@@ -83,8 +83,8 @@ pub async fn answer(call: &Call, verb: SetVerb, body: &Bytes) -> Answered {
         SetVerb::Named(name, operation) => (name, operation),
     };
     // Only the leader knows which agents are in contact.
-    if let Some(answered) = at_leader(call, body).await {
-        return answered;
+    if let Some(response) = write_at_leader(call, body).await? {
+        return Ok(response);
     }
     let state = call.newest().await?;
     check_level(level::REPLICA_CHANGES, state.feature_level())?;

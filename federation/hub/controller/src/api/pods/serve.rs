@@ -36,7 +36,11 @@ pub async fn answer(call: &Call, request: &Request, body: &Bytes) -> Answered {
     if request.subresource.is_none() && !READ_VERBS.contains(&request.verb) {
         return Box::pin(writes::answer(call, request, body)).await;
     }
-    if let Some(answered) = proxy_out::at_leader(call, body).await {
+    let forwarded = match request.verb {
+        Verb::Create => Box::pin(proxy_out::write_at_leader(call, body)).await.transpose(),
+        _ => proxy_out::at_leader(call, body).await,
+    };
+    if let Some(answered) = forwarded {
         return answered;
     }
     settled(call).await?;

@@ -15,7 +15,6 @@ use muster_kubeapi::resource::Verb;
 use muster_kubeapi::status::{Reason, Status};
 use muster_model::{Kind, annotation, kinds};
 use serde_json::{Value, json};
-use tokio::time::Instant;
 
 use super::evictions;
 use super::lookup::{caught_up, settled};
@@ -26,9 +25,8 @@ use crate::api::items::item::Templates;
 use crate::api::objects::reply::Reply;
 use crate::api::objects::{apply, delete, lookup, write};
 use crate::members::MirroredPod;
+use crate::supplies::STORED_PODS_MAX;
 
-/// Stored Pods, finished ones included. The leader keeps all of them in memory.
-const STORED_MAX: u64 = 50_000;
 const VERSION: &str = "/metadata/resourceVersion";
 
 /// Creates, changes or deletes Pods, at the leader.
@@ -36,9 +34,8 @@ const VERSION: &str = "/metadata/resourceVersion";
 /// # Errors
 /// Those of other objects, 405 for a change to the pod of a job, and 409 for a new Pod with the name of one.
 pub async fn answer(call: &Call, request: &Request, body: &Bytes) -> Answered {
-    let leader = proxy_out::leader(call, Instant::now() + proxy_out::PATIENCE).await?;
-    if leader != call.api.hub.id() {
-        return proxy_out::pass_on(call, leader, body.clone()).await;
+    if let Some(response) = proxy_out::write_at_leader(call, body).await? {
+        return Ok(response);
     }
     settled(call).await?;
     if request.verb == Verb::DeleteCollection {
@@ -191,8 +188,8 @@ fn check_new(call: &Call, request: &Request, pod: &Value) -> Result<(), Status> 
             ..taken
         });
     }
-    if call.api.hub.stale().count(&Kind::new(kinds::POD)) >= STORED_MAX {
-        let why = format!("the hub stores at most {STORED_MAX} Pods; delete finished ones, or use Jobs");
+    if call.api.hub.stale().count(&Kind::new(kinds::POD)) >= STORED_PODS_MAX {
+        let why = format!("the hub stores at most {STORED_PODS_MAX} Pods; delete finished ones, or use Jobs");
         return Err(refusal::forbidden(request.resource, name, &why));
     }
     Ok(())

@@ -13,7 +13,6 @@ use muster_api::routes;
 use muster_kubeapi::path::Route;
 use muster_kubeapi::resource::Verb;
 use muster_kubeapi::status::Status;
-use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::Instrument;
 
@@ -29,11 +28,8 @@ use crate::api::http::turn::Turn;
 /// # Errors
 /// 400 for a batch that is malformed or too long, 503 without a leader.
 pub async fn answer(call: &Call, body: &Bytes) -> Answered {
-    let leader = proxy_out::leader(call, Instant::now() + proxy_out::PATIENCE).await?;
-    if leader != call.api.hub.id() {
-        // The leader does not see the credential, so it must be valid in the newest state.
-        call.newest().await?;
-        return proxy_out::pass_on(call, leader, body.clone()).await;
+    if let Some(response) = proxy_out::write_at_leader(call, body).await? {
+        return Ok(response);
     }
     let Batch { requests } = parsed(body)?;
     if requests.len() > REQUESTS_MAX {
@@ -64,6 +60,10 @@ fn head_of(call: &Call, request: &BatchedRequest, turn: &Turn) -> Result<Parts, 
     head.headers.remove(ACCEPT);
     // One key would make all creates with `generateName` the same.
     head.headers.remove("idempotency-key");
+    if let Some(key) = &request.idempotency_key {
+        let key = key.parse().map_err(|_| Status::bad_request("idempotencyKey: must be ASCII text"))?;
+        head.headers.insert("idempotency-key", key);
+    }
     head.extensions.insert(turn.clone());
     if !may_be_batched(&Target::of(&call.api, &head)?) {
         let kinds = KINDS.join(", ");
