@@ -1,5 +1,6 @@
 //! Replicas are added, removed, replaced and moved while the hub serves.
 
+mod clients;
 mod site;
 
 use std::fs;

@@ -21,6 +21,7 @@ use rustls_pki_types::ServerName;
 use serde_json::{Value, json};
 
 use self::gateway::{Gateway, GatewayArgs};
+use crate::client::with_replicas;
 use crate::exit::{Exit, Failure};
 use crate::up::{Identity, keep, lock, private_dir, state_dir, write_by_rename};
 use crate::verbs::access::kubeconfig::{Person, kubeconfig_of};
@@ -93,12 +94,13 @@ pub fn run(args: &InstallArgs) -> anyhow::Result<Exit> {
         // Two new replicas of three could otherwise found a second hub.
         config["join"] = true.into();
     }
+    let urls: Vec<_> = (0..replicas).map(|number| format!("https://{}:7440", inside_host(number))).collect();
     let hub = Hub {
         image: &args.image,
         replicas,
         has_members_outside: !outside.is_empty(),
         config,
-        gateway: Gateway::new(&args.gateway, &identity, SERVICE, !outside.is_empty())?,
+        gateway: Gateway::new(&args.gateway, &identity, SERVICE, &urls, !outside.is_empty())?,
         keys: read(&identity.key_file)?,
         authority: read(&founder.join("authority.sealed"))?,
     };
@@ -108,7 +110,9 @@ pub fn run(args: &InstallArgs) -> anyhow::Result<Exit> {
         Person { user: "muster-admin", certificate: &shown.admin.certificate, key: &shown.admin.key };
     let server = args.address.clone().map_or_else(|| "localhost:7440".to_owned(), |host| at(host, 7440));
     let server = format!("https://{server}");
-    let text = serde_json::to_vec_pretty(&kubeconfig_of(&server, "default", &shown.trusted, &person))?;
+    // The names of the Pods mean nothing outside of the cluster, or to a hub on machines. The first answer fills the list.
+    let content = with_replicas(kubeconfig_of(&server, "default", &shown.trusted, &person), &[]);
+    let text = serde_json::to_vec_pretty(&content)?;
     write_by_rename(&kubeconfig, &text, 0o600)
         .map_err(|error| Failure::state(format!("{}: {error}", kubeconfig.display())))?;
     print(&match args.values {

@@ -23,8 +23,8 @@ const FORGOTTEN_AFTER: Duration = Duration::from_secs(3600);
 const KNOWN_MAX: usize = 4096;
 /// The most concurrent questions to the hub about new callers, and about known ones.
 const QUESTIONS_MAX: usize = 4;
-/// The time for which a new caller waits for the hub. It is longer than an election.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// The time for which a new caller waits for the hub. It covers a try at a failed replica, and the longest election.
+const PATIENCE: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// The known callers, and the way to ask about others.

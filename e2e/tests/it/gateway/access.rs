@@ -61,7 +61,7 @@ async fn callers_need_the_right_to_a_service_and_lose_it_within_five_seconds() {
 async fn known_callers_are_served_for_the_configured_time_while_the_hub_is_away() {
     let Some(world) = World::new(1).await else { return };
     world.start_pod("one", "onprem-berlin").await;
-    let (_gateway, url) = world.second_gateway("--hub-grace 10s").await;
+    let (_gateway, url) = world.second_gateway("--hub-grace 15s").await;
     let url = format!("{url}/default/web");
     world.shell.refused("second", "kubectl get pods", "Forbidden").await;
     let known = Caller::new(&url, &world.token("default", "dana", "edit").await);
@@ -72,7 +72,7 @@ async fn known_callers_are_served_for_the_configured_time_while_the_hub_is_away(
     world.wait_for_row("the sum of both gateways", |row| row["replicas"][0]["inFlight"] == 2).await;
 
     let frozen = Frozen::freeze(&world.federation, "controller-1");
-    // This refusal takes 5 s.
+    // This refusal takes 10 s.
     assert_status(&new, "503").await;
     assert_status(&known, "200").await;
     open.wait_for_end().await;

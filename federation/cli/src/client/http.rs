@@ -4,9 +4,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use http::{HeaderName, HeaderValue, Method, StatusCode, header};
 use http_body_util::BodyExt;
 use muster_api::BODY_MAX_BYTES;
+use muster_api::sessions::REPLICAS_HEADER;
+use muster_api::supplies::OWN_EXPIRY;
 use reqwest::{Body, Request, Response, Upgraded, Url};
 use serde_json::Value;
 use tokio::sync::Mutex;
@@ -14,8 +17,11 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::handshake::client::generate_key;
 use tokio_tungstenite::tungstenite::protocol::Role;
 
+use super::exchange::{Exchange, Reading};
 use super::kubeconfig::{Target, invalid};
-use super::login::{Connections, Login, Plugin, cause};
+use super::login::{Connections, Credential, Login, Plugin, cause};
+use super::repeat::{Effect, new_idempotency_key};
+use super::replicas::Replicas;
 use crate::exit::Failure;
 
 /// Timeout for a complete response; longer than the hub's own request timeout.
@@ -24,17 +30,12 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(75);
 /// Client for the hub's API.
 #[derive(Clone)]
 pub struct Api {
-    server: http::Uri,
+    replicas: Arc<Replicas>,
     credential: Arc<Credential>,
     idempotency_key: Option<String>,
+    effect: Option<Effect>,
     /// The namespace of the context.
     pub namespace: String,
-}
-
-enum Credential {
-    Fixed(Login),
-    /// The plugin runs for the first request, and again when the hub refuses its last credential.
-    Renewed(Box<Plugin>, Mutex<Option<Login>>),
 }
 
 /// A fully read HTTP response.
@@ -56,6 +57,13 @@ impl Api {
         Api::with(target, Connections::Kept)
     }
 
+    /// Like [`Api::polling`], for a kubeconfig that was read again. The new client knows the replicas that this one knows.
+    pub fn reloaded(&self, target: &Target) -> Result<Api, Failure> {
+        let api = Api::polling(target)?;
+        api.replicas.inherit(&self.replicas);
+        Ok(api)
+    }
+
     fn with(target: &Target, connections: Connections) -> Result<Api, Failure> {
         let server: http::Uri = target
             .server
@@ -65,12 +73,29 @@ impl Api {
             Some(plugin) => Credential::Renewed(Box::new(plugin), Mutex::default()),
             None => Credential::Fixed(Login::of(target, connections)?),
         });
-        Ok(Api { server, credential, idempotency_key: None, namespace: target.namespace.clone() })
+        let replicas = Arc::new(Replicas::new(target)?);
+        Ok(Api {
+            replicas,
+            credential,
+            idempotency_key: None,
+            effect: None,
+            namespace: target.namespace.clone(),
+        })
     }
 
     /// Returns a client for one write that may be retried; the hub executes it once per key.
     pub fn with_idempotency_key(&self, key: &str) -> Api {
         Api { idempotency_key: Some(key.to_owned()), ..self.clone() }
+    }
+
+    /// Returns a client for a request whose path does not tell its effect, such as a batch.
+    pub fn with_effect(&self, effect: Effect) -> Api {
+        Api { effect: Some(effect), ..self.clone() }
+    }
+
+    /// Returns the URL to which the last request went.
+    pub fn server(&self) -> String {
+        self.replicas.current().address.clone()
     }
 
     /// Sends a JSON request and reads the whole response.
@@ -105,7 +130,7 @@ impl Api {
     ) -> Result<Reply, Failure> {
         let mut request = self.build(method, path, accept, body)?;
         *request.timeout_mut() = Some(ANSWER_TIMEOUT);
-        collect(self.execute(request).await?.into()).await
+        collect(self.execute(request, Reading::Whole).await?.into()).await
     }
 
     /// Sends a request and returns the response with a streaming body.
@@ -117,7 +142,7 @@ impl Api {
         body: Option<(&str, Bytes)>,
     ) -> Result<http::Response<Body>, Failure> {
         let request = self.build(method, path, accept, body)?;
-        self.execute(request).await.map(Into::into)
+        self.execute(request, Reading::Stream).await.map(Into::into)
     }
 
     /// Like [`Api::send`], for a request that a browser has made. The hub gives it no credentials.
@@ -130,7 +155,7 @@ impl Api {
     ) -> Result<http::Response<Body>, Failure> {
         let mut request = self.build(method, path, accept, body)?;
         set(&mut request, HeaderName::from_static(muster_api::sessions::BROWSER_HEADER), "true")?;
-        self.execute(request).await.map(Into::into)
+        self.execute(request, Reading::Stream).await.map(Into::into)
     }
 
     /// Whether a stream that was opened at this time may have ended because the plugin's credential expired. The hub
@@ -154,11 +179,11 @@ impl Api {
         set(&mut request, header::SEC_WEBSOCKET_VERSION, "13")?;
         set(&mut request, header::SEC_WEBSOCKET_KEY, &generate_key())?;
         set(&mut request, header::SEC_WEBSOCKET_PROTOCOL, protocol)?;
-        let response = self.execute(request).await?;
+        let response = self.execute(request, Reading::Upgrade).await?;
         if response.status() != StatusCode::SWITCHING_PROTOCOLS {
             return collect(response.into()).await.map(Err);
         }
-        let upgraded = response.upgrade().await.map_err(|error| self.failure(&error))?;
+        let upgraded = response.upgrade().await.map_err(|error| interrupted(&error))?;
         Ok(Ok(WebSocketStream::from_raw_socket(upgraded, Role::Client, None).await))
     }
 
@@ -182,14 +207,12 @@ impl Api {
         body: Option<(&str, Bytes)>,
     ) -> Result<Request, Failure> {
         Api::check_path(path)?;
-        let host = self.server.authority().map_or("localhost", |authority| authority.as_str());
-        let url = Url::parse(&format!("https://{host}{path}"))
-            .map_err(|error| Failure::usage(error.to_string()))?;
+        // Each try puts in the host of its replica.
+        let url =
+            Url::parse(&format!("https://hub{path}")).map_err(|error| Failure::usage(error.to_string()))?;
         let mut request = Request::new(method, url);
         set(&mut request, header::ACCEPT, accept)?;
-        if let Some(key) = &self.idempotency_key {
-            set(&mut request, HeaderName::from_static("idempotency-key"), key)?;
-        }
+        set(&mut request, HeaderName::from_static(REPLICAS_HEADER), "true")?;
         if let Some((content_type, bytes)) = body {
             set(&mut request, header::CONTENT_TYPE, content_type)?;
             *request.body_mut() = Some(bytes.into());
@@ -197,53 +220,30 @@ impl Api {
         Ok(request)
     }
 
-    async fn execute(&self, request: Request) -> Result<Response, Failure> {
-        let response = match &*self.credential {
-            Credential::Fixed(login) => login.send(request).await,
-            Credential::Renewed(plugin, last) => Box::pin(send_renewing(request, plugin, last)).await?,
-        };
-        response.map_err(|error| self.failure(&error))
-    }
-
-    fn failure(&self, error: &reqwest::Error) -> Failure {
-        if error.is_timeout() && !error.is_connect() {
-            return late();
-        }
-        let advice = match error.is_timeout() {
-            true => "no answer within 5 s; the hub or the network is slow, or a firewall drops the connection; try again".to_owned(),
-            false => format!("{}; is `muster up` running?", cause(error)),
-        };
-        Failure::unreachable(format!("cannot reach the hub at {}: {advice}", self.server))
+    /// The future is boxed, because every verb would otherwise contain it.
+    fn execute(&self, mut request: Request, reading: Reading) -> BoxFuture<'_, Result<Response, Failure>> {
+        Box::pin(async move {
+            let effect = self.effect.unwrap_or_else(|| effect_of(&request));
+            let may_be_repeated = effect == Effect::Idempotent && !self.replicas.is_pinned();
+            if let Some(key) =
+                self.idempotency_key.clone().or_else(|| may_be_repeated.then(new_idempotency_key))
+            {
+                set(&mut request, HeaderName::from_static("idempotency-key"), &key)?;
+            }
+            Exchange { replicas: &self.replicas, credential: &self.credential, request, effect, reading }
+                .run()
+                .await
+        })
     }
 }
 
-/// Sends a request, and repeats it once with a new credential if the hub refuses the last one. The hub has executed nothing then.
-async fn send_renewing(
-    request: Request,
-    plugin: &Plugin,
-    last: &Mutex<Option<Login>>,
-) -> Result<reqwest::Result<Response>, Failure> {
-    let repeated = request.try_clone().expect("bodies are in memory");
-    let login = login_after(None, plugin, last).await?;
-    let response = login.send(request).await;
-    if !response.as_ref().is_ok_and(|response| response.status() == StatusCode::UNAUTHORIZED) {
-        return Ok(response);
+fn effect_of(request: &Request) -> Effect {
+    // A session begins with a GET, but runs a command.
+    if request.headers().contains_key(header::UPGRADE) {
+        return Effect::Write;
     }
-    let login = login_after(Some(login.obtained), plugin, last).await?;
-    Ok(login.send(repeated).await)
-}
-
-/// Returns a login that is newer than the refused one. Concurrent requests share one run of the plugin.
-async fn login_after(
-    refused: Option<Instant>,
-    plugin: &Plugin,
-    last: &Mutex<Option<Login>>,
-) -> Result<Login, Failure> {
-    let mut last = last.lock().await;
-    match &*last {
-        Some(login) if Some(login.obtained) != refused => Ok(login.clone()),
-        _ => Ok(last.insert(plugin.login().await?).clone()),
-    }
+    let uri = format!("{}?{}", request.url().path(), request.url().query().unwrap_or_default());
+    Effect::of(request.method(), &uri, request.body().and_then(Body::as_bytes).unwrap_or_default())
 }
 
 fn set(request: &mut Request, name: HeaderName, value: &str) -> Result<(), Failure> {
@@ -262,17 +262,14 @@ fn too_large(bytes: usize) -> Reply {
     Reply { status: StatusCode::PAYLOAD_TOO_LARGE, warnings: Vec::new(), body }
 }
 
-fn late() -> Failure {
-    Failure::unreachable("no answer within 75 s; the outcome is unknown, so check it before you retry")
+fn interrupted(error: &reqwest::Error) -> Failure {
+    Failure::unreachable(format!("the response was interrupted: {}", cause(error)))
 }
 
 /// Reads a streaming response to its end.
 pub async fn collect(response: http::Response<Body>) -> Result<Reply, Failure> {
     let (head, body) = response.into_parts();
-    let body = body.collect().await.map_err(|error| match error.is_timeout() {
-        true => late(),
-        false => Failure::unreachable(format!("the response was interrupted: {}", cause(&error))),
-    })?;
+    let body = body.collect().await.map_err(|error| interrupted(&error))?;
     let warnings = head
         .headers
         .get_all(header::WARNING)
@@ -296,6 +293,7 @@ impl Reply {
         let status: Value = serde_json::from_slice(&self.body).unwrap_or_default();
         let message = status["message"].as_str().map_or_else(|| self.status.to_string(), str::to_owned);
         match self.status {
+            StatusCode::UNAUTHORIZED if message.starts_with(OWN_EXPIRY) => Failure::credential(message),
             StatusCode::UNAUTHORIZED => Failure::credential(format!(
                 "the hub does not know the credential in the kubeconfig ({message}); use a kubeconfig for this hub, or another --context"
             )),
@@ -318,6 +316,7 @@ mod tests {
             identity: None,
             token: None,
             plugin: None,
+            list: None,
             namespace: String::new(),
         })
         .unwrap()

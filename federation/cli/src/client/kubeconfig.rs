@@ -1,5 +1,6 @@
 //! Finds and merges kubeconfigs, and resolves a context to the hub's address, its certificate authority and a credential.
 
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
@@ -8,19 +9,26 @@ use base64::prelude::BASE64_STANDARD;
 use kube::config::{AuthInfo, Cluster, ExecAuthCluster, ExecConfig, KubeconfigError};
 use secrecy::ExposeSecret;
 
+use super::address_list::AddressList;
 use crate::exit::Failure;
 use crate::verbs::print::screen::warn;
 use crate::verbs::yaml_error;
 
 /// The content of one or more kubeconfig files.
 #[derive(Clone, Debug)]
-pub struct Kubeconfig(kube::config::Kubeconfig);
+pub struct Kubeconfig {
+    content: kube::config::Kubeconfig,
+    /// The file that defines each cluster.
+    files: BTreeMap<String, PathBuf>,
+}
 
 /// One context, ready to connect. The first of `identity`, `token` and `plugin` that is present is used.
 #[derive(Clone, Debug)]
 pub struct Target {
     /// Base URL of the hub.
     pub server: String,
+    /// The list of the hub's replicas. Without it, each request gets one try, at `server`.
+    pub list: Option<AddressList>,
     /// The authority's certificate, in PEM.
     pub ca: Vec<u8>,
     /// Client certificate and key, in PEM.
@@ -47,14 +55,15 @@ impl Kubeconfig {
         Kubeconfig::read(&Path::new(&home).join(".kube/config"))
     }
 
-    /// Parses a kubeconfig from YAML.
+    /// Parses a kubeconfig from YAML. Its targets are pinned to their servers.
     pub fn parse(text: &str) -> Result<Kubeconfig, String> {
-        kube::config::Kubeconfig::from_yaml(text).map(Kubeconfig).map_err(|error| reason(&error))
+        let content = kube::config::Kubeconfig::from_yaml(text).map_err(|error| reason(&error))?;
+        Ok(Kubeconfig { content, files: BTreeMap::new() })
     }
 
     /// Resolves the named context, or the current one.
     pub fn target(&self, context: Option<&str>) -> Result<Target, Failure> {
-        let file = &self.0;
+        let file = &self.content;
         let name = context.or(file.current_context.as_deref()).unwrap_or_default();
         if name.is_empty() {
             return Err(invalid("current-context: missing; give --context"));
@@ -72,9 +81,12 @@ impl Kubeconfig {
         let certificate = load(user.client_certificate_data.as_deref(), user.client_certificate.as_deref())?;
         let key_data = user.client_key_data.as_ref().map(ExposeSecret::expose_secret);
         let key = load(key_data, user.client_key.as_deref())?;
+        let ca = ca.ok_or_else(|| lacks("certificate authority"))?;
+        let source = self.files.get(&context.cluster);
         Ok(Target {
             server: server.trim_end_matches('/').to_owned(),
-            ca: ca.ok_or_else(|| lacks("certificate authority"))?,
+            list: source.and_then(|path| AddressList::of(path, &context.cluster, &cluster, &ca)),
+            ca,
             identity: certificate.zip(key),
             token: user.token.as_ref().map(|token| token.expose_secret().to_owned()),
             plugin: plugin(&user, &cluster)?,
@@ -96,27 +108,39 @@ impl Kubeconfig {
                 list.display()
             )));
         };
-        let mut merged = Kubeconfig::read(&first)?.0;
+        let Kubeconfig { content: mut merged, mut files } = Kubeconfig::read(&first)?;
         for path in paths {
             // kubectl writes an empty text for no context.
             merged.current_context.take_if(|name| name.is_empty());
             match Kubeconfig::read(&path) {
                 Ok(next) => {
+                    for (cluster, file) in next.files {
+                        files.entry(cluster).or_insert(file);
+                    }
                     // `merge` refuses files that differ in these fields, which have no effect.
-                    let next = kube::config::Kubeconfig { kind: None, api_version: None, ..next.0 };
+                    let next = kube::config::Kubeconfig { kind: None, api_version: None, ..next.content };
                     merged = merged.merge(next).map_err(|error| invalid(&reason(&error)))?;
                 }
                 // The earlier files may be all that the command needs.
                 Err(failure) => warn(&format!("muster: skipped {failure}")),
             }
         }
-        Ok(Some(Kubeconfig(merged)))
+        Ok(Some(Kubeconfig { content: merged, files }))
     }
 
     /// Reads a file. Relative paths in it start at its folder.
     fn read(path: &Path) -> Result<Kubeconfig, Failure> {
-        let read = kube::config::Kubeconfig::read_from(path).map(Kubeconfig);
-        read.map_err(|error| Failure::input(format!("kubeconfig {}: {}", path.display(), reason(&error))))
+        let content = kube::config::Kubeconfig::read_from(path)
+            .map_err(|error| Failure::input(format!("kubeconfig {}: {}", path.display(), reason(&error))))?;
+        let files = content.clusters.iter().map(|cluster| (cluster.name.clone(), path.to_owned())).collect();
+        Ok(Kubeconfig { content, files })
+    }
+}
+
+impl Target {
+    /// Returns the server, followed by the known replicas behind it.
+    pub fn addresses(&self) -> Vec<String> {
+        self.list.as_ref().map_or_else(|| vec![self.server.clone()], |list| list.load(&self.server))
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use http::header::AUTHORIZATION;
-use http::{HeaderValue, Request, Response, Uri};
+use http::{HeaderValue, Request, Response, StatusCode, Uri};
 use kube::client::middleware::AuthLayer;
 use kube::client::{AuthError, ConfigExt};
 use kube::config::{ExecConfig, ExecInteractiveMode};
@@ -13,6 +13,7 @@ use reqwest::Client;
 use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
+use tokio::sync::Mutex;
 use tower::{BoxError, Layer, ServiceExt};
 
 use super::kubeconfig::{Target, invalid};
@@ -33,6 +34,13 @@ pub enum Connections {
     Kept,
 }
 
+/// The credential of a client.
+pub enum Credential {
+    Fixed(Login),
+    /// The plugin runs for the first request, and again when the hub refuses its last credential.
+    Renewed(Box<Plugin>, Mutex<Option<Login>>),
+}
+
 /// An HTTP client with one credential.
 #[derive(Clone)]
 pub struct Login {
@@ -48,6 +56,19 @@ pub struct Plugin {
     server: Uri,
     authorities: Vec<CertificateDer<'static>>,
     connections: Connections,
+}
+
+impl Credential {
+    /// Sends a request. The outer error is that of the plugin.
+    pub async fn send(
+        &self,
+        request: reqwest::Request,
+    ) -> Result<reqwest::Result<reqwest::Response>, Failure> {
+        match self {
+            Credential::Fixed(login) => Ok(login.send(request).await),
+            Credential::Renewed(plugin, last) => Box::pin(send_renewing(request, plugin, last)).await,
+        }
+    }
 }
 
 impl Login {
@@ -152,6 +173,35 @@ impl Plugin {
         Failure::credential(harmless_lines(&format!(
             "the kubeconfig's credential plugin {command:?} {reason}"
         )))
+    }
+}
+
+/// Sends a request, and repeats it once with a new credential if the hub refuses the last one. The hub has executed nothing then.
+async fn send_renewing(
+    request: reqwest::Request,
+    plugin: &Plugin,
+    last: &Mutex<Option<Login>>,
+) -> Result<reqwest::Result<reqwest::Response>, Failure> {
+    let repeated = request.try_clone().expect("bodies are in memory");
+    let login = login_after(None, plugin, last).await?;
+    let response = login.send(request).await;
+    if !response.as_ref().is_ok_and(|response| response.status() == StatusCode::UNAUTHORIZED) {
+        return Ok(response);
+    }
+    let login = login_after(Some(login.obtained), plugin, last).await?;
+    Ok(login.send(repeated).await)
+}
+
+/// Returns a login that is newer than the refused one. Concurrent requests share one run of the plugin.
+async fn login_after(
+    refused: Option<Instant>,
+    plugin: &Plugin,
+    last: &Mutex<Option<Login>>,
+) -> Result<Login, Failure> {
+    let mut last = last.lock().await;
+    match &*last {
+        Some(login) if Some(login.obtained) != refused => Ok(login.clone()),
+        _ => Ok(last.insert(plugin.login().await?).clone()),
     }
 }
 

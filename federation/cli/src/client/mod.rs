@@ -1,10 +1,18 @@
-//! How client verbs reach the hub: kubeconfig, credentials, HTTP.
+//! How client verbs reach the hub: kubeconfig, credentials, the choice of a replica, HTTP.
 
+mod address_list;
+mod exchange;
+mod expiry;
 mod http;
 mod kubeconfig;
 mod login;
+mod repeat;
+mod replicas;
 
+pub use address_list::{AddressList, with_replicas};
+pub use exchange::is_unavailable;
 pub use http::{Api, Reply, collect};
 pub use kubeconfig::{Kubeconfig, Target};
 pub use login::cause;
+pub use repeat::{Effect, new_idempotency_key};
 pub use reqwest::Body;

@@ -1,9 +1,11 @@
 //! The gateway that is installed beside a hub.
 
 use clap::Args;
+use muster_kubeapi::access::INSTALLED_GATEWAY as USER;
 use serde::Serialize;
 use serde_json::json;
 
+use crate::client::with_replicas;
 use crate::up::Identity;
 use crate::verbs::access::kubeconfig::{Person, kubeconfig_of};
 use crate::verbs::data::gateway::{parse_address, parse_url};
@@ -14,7 +16,6 @@ const MANIFESTS: &str = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/embed
 const URL: &str = "http://muster-gateway.muster-system.svc:7480";
 const TUNNELS: &str = "muster-tunnels.muster-system.svc:7481";
 const INSIDE: &str = "type: ClusterIP";
-const USER: &str = "system:muster:gateway";
 
 #[derive(Args)]
 pub(super) struct GatewayArgs {
@@ -44,6 +45,7 @@ impl Gateway {
         args: &GatewayArgs,
         identity: &Identity,
         hub: &str,
+        replicas: &[String],
         has_members_outside: bool,
     ) -> anyhow::Result<Option<Gateway>> {
         if args.no_gateway {
@@ -59,7 +61,7 @@ impl Gateway {
         let kubeconfig =
             kubeconfig_of(&format!("https://{hub}:7440"), "default", &identity.shown().trusted, &person);
         Ok(Some(Gateway {
-            kubeconfig: kubeconfig.to_string(),
+            kubeconfig: with_replicas(kubeconfig, replicas).to_string(),
             url: args.gateway_url.clone().unwrap_or_default(),
             tunnel_address: args.tunnel_address.clone().unwrap_or_default(),
         }))

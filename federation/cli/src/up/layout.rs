@@ -18,7 +18,7 @@ use super::identity::Identity;
 use super::members::MemberEntry;
 use super::ports::Ports;
 use super::slots::{Slots, controller_name, folder_of};
-use crate::client::Target;
+use crate::client::{Target, with_replicas};
 use crate::exit::Failure;
 
 /// The prepared state folder of a federation.
@@ -204,6 +204,7 @@ impl Layout {
             identity: Some((shown.own.certificate.clone().into_bytes(), shown.own.key.clone().into_bytes())),
             token: None,
             plugin: None,
+            list: None,
             namespace: "default".to_owned(),
         }
     }
@@ -227,14 +228,19 @@ impl Layout {
     pub fn kubeconfig_with_token(&self, user: &str, namespace: &str, token: &str) -> Value {
         let target = self.target();
         let cluster = json!({"server": target.server, "certificate-authority-data": BASE64_STANDARD.encode(&target.ca)});
-        json!({
+        let kubeconfig = json!({
             "apiVersion": "v1",
             "kind": "Config",
             "current-context": "muster",
             "clusters": [{"name": "muster", "cluster": cluster}],
             "contexts": [{"name": "muster", "context": {"cluster": "muster", "user": user, "namespace": namespace}}],
             "users": [{"name": user, "user": {"token": token}}],
-        })
+        });
+        with_replicas(kubeconfig, &self.replica_urls())
+    }
+
+    fn replica_urls(&self) -> Vec<String> {
+        self.slots.kept.iter().map(|slot| format!("https://{}", self.ports.replicas[*slot].api)).collect()
     }
 
     /// Writes the kubeconfig: the front as the current context, and one context per replica.
@@ -263,6 +269,7 @@ impl Layout {
                 "token": token.trim(),
             }}],
         });
+        let kubeconfig = with_replicas(kubeconfig, &self.replica_urls());
         // JSON is YAML: every client reads it.
         let text = serde_json::to_vec_pretty(&kubeconfig).context("kubeconfig")?;
         Ok(write_by_rename(&self.kubeconfig(), &text, 0o600)?)

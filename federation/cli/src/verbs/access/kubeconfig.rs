@@ -10,6 +10,7 @@ use muster_api::routes;
 use muster_api::users::{Login, RenewRequest};
 use serde_json::{Value, json};
 
+use crate::client::with_replicas;
 use crate::exit::{Exit, Failure};
 use crate::up::write_by_rename;
 use crate::verbs::print::screen;
@@ -84,7 +85,7 @@ pub fn kubeconfig(target: &crate::client::Target, login: &Login, key: &str) -> R
     if let Some(token) = &login.token {
         config["users"][0]["user"] = json!({"token": token});
     }
-    Ok(config)
+    Ok(with_replicas(config, &target.addresses()))
 }
 
 /// The user of a kubeconfig, with credentials.

@@ -12,8 +12,7 @@ use http::{StatusCode, Uri};
 use muster_api::gateway::{CallerReview, CallerVerdicts, GatewayReport, RouteTable};
 use muster_api::tokens::TokenBatch;
 use muster_api::{Route, routes};
-use muster_gateway::{Config, Hub, HubError, Listeners};
-use parking_lot::Mutex;
+use muster_gateway::{Config, Hub, HubError, Listeners, Validity};
 use rustls::ServerConfig;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
@@ -21,14 +20,14 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::net::TcpListener;
 
-use crate::client::Api;
+use super::gateway_login::GatewayLogin;
 use crate::exit::{Exit, Failure};
 use crate::verbs::follow::logs::parse_duration;
 use crate::verbs::requests::hub::HubArgs;
 use crate::{logging, parent};
 
-/// The time for one answer of the hub. Afterwards a new connection may find another replica.
-const HUB_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time for the choice of a replica and its answer. The next request chooses again.
+const HUB_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Arguments of `muster gateway`.
 #[derive(Args)]
@@ -85,8 +84,7 @@ pub struct GatewayArgs {
 /// Reads the kubeconfig again after each failure, so that a renewed one needs no restart.
 struct Client {
     name: String,
-    hub: HubArgs,
-    api: Mutex<Api>,
+    login: GatewayLogin,
 }
 
 /// Runs the gateway until it is told to stop.
@@ -107,11 +105,12 @@ pub async fn run(args: GatewayArgs) -> anyhow::Result<Exit> {
         },
     };
     let config = args.config(&listeners)?;
-    let api = Mutex::new(Api::polling(&args.hub.target()?)?);
-    let client = Arc::new(Client { name: args.name, hub: args.hub, api });
+    let tls = args.tls_cert.and_then(|file| Validity::of_pem(&std::fs::read(file).ok()?));
+    let client = Arc::new(Client { name: args.name, login: GatewayLogin::new(args.hub)? });
     let stop = parent::shutdown_token()?;
     tokio::select! {
-        ended = muster_gateway::run(config, listeners, client, stop) => ended?,
+        ended = muster_gateway::run(config, listeners, Arc::<Client>::clone(&client), stop) => ended?,
+        () = Box::pin(client.login.maintain(&client.name, tls)) => {}
         () = parent::parent_gone(args.with_parent) => {}
     }
     Ok(Exit::Done)
@@ -154,7 +153,7 @@ impl Client {
         route: &Route<(), Request, Answer>,
         request: Request,
     ) -> Result<Answer, HubError> {
-        let api = self.api.lock().clone();
+        let api = self.login.api();
         let sent =
             tokio::time::timeout(HUB_TIMEOUT, api.call(route).name(&self.name).body(&request).send()).await;
         let sent = sent.unwrap_or_else(|_| Err(Failure::unreachable("the hub does not answer in time")));
@@ -165,8 +164,8 @@ impl Client {
             Ok(answer) => return Ok(answer.into_typed()),
             Err(failure) => failure,
         };
-        if let Ok(api) = self.hub.target().and_then(|target| Api::polling(&target)) {
-            *self.api.lock() = api;
+        if let Err(failure) = self.login.reload() {
+            tracing::debug!(%failure, "the last usable kubeconfig stays in use");
         }
         Err(HubError { message: failure.to_string(), is_denial })
     }

@@ -45,7 +45,7 @@ pub async fn run(args: ConsoleArgs) -> anyhow::Result<Exit> {
     let user = user(&api).await?;
     if args.code {
         let made = api.call(&routes::CREATE_LOGIN_CODE).body(&Empty::default()).ask().await?;
-        say(&link(target.server.trim_end_matches('/'), &harmless(&made.code)));
+        say(&link(&api.server(), &harmless(&made.code)));
         warn(&format!("The link logs one browser in as {user}, within 5 minutes."));
         return Ok(Exit::Done);
     }

@@ -8,7 +8,7 @@ use muster_api::batch::{Batch, BatchAnswers, BatchedAnswer, BatchedRequest, KIND
 use muster_api::{BODY_MAX_BYTES, routes};
 use serde_json::Value;
 
-use crate::client::{Api, Reply};
+use crate::client::{Api, Effect, Reply, is_unavailable, new_idempotency_key};
 use crate::exit::{Exit, Failure};
 use crate::verbs::print::screen;
 
@@ -37,7 +37,14 @@ pub fn groups<'a, T>(objects: &'a [T], identity: impl Fn(&'a T) -> Identity<'a>)
 }
 
 pub fn request(method: &Method, path: String, body: Option<&Value>) -> BatchedRequest {
-    BatchedRequest { method: method.to_string(), path, body: body.map(Value::to_string).unwrap_or_default() }
+    let body = body.map(Value::to_string).unwrap_or_default();
+    let is_create = Effect::of(method, &path, body.as_bytes()) == Effect::Idempotent;
+    BatchedRequest {
+        method: method.to_string(),
+        path,
+        body,
+        idempotency_key: is_create.then(new_idempotency_key),
+    }
 }
 
 /// Sends the requests of one group, and returns a reply to each.
@@ -51,7 +58,8 @@ pub async fn send(api: &Api, mut requests: Vec<BatchedRequest>) -> Result<Vec<Re
         });
         let count = fitting.count().max(1);
         let batch = Batch { requests: requests.drain(..count).collect() };
-        if let Some(answered) = send_together(api, &batch).await? {
+        if let Some(mut answered) = send_together(api, &batch).await? {
+            repeat_unavailable(api, batch, &mut answered).await;
             replies.extend(answered);
             continue;
         }
@@ -62,14 +70,16 @@ pub async fn send(api: &Api, mut requests: Vec<BatchedRequest>) -> Result<Vec<Re
     Ok(replies)
 }
 
-/// Returns `None` for a single request, or if the hub takes no batches.
+/// Returns `None` for a single request, or if the hub is too old for the batch.
 async fn send_together(api: &Api, batch: &Batch) -> Result<Option<Vec<Reply>>, Failure> {
     if batch.requests.len() == 1 {
         return Ok(None);
     }
+    let api = api.with_effect(batch.requests.iter().map(effect_of).max().unwrap_or(Effect::Read));
     let reply = api.call(&routes::BATCH).body(batch).send().await?.reply;
     // Only administrators learn that an older hub lacks a path. Others are told that it is forbidden.
-    if matches!(reply.status, StatusCode::NOT_FOUND | StatusCode::FORBIDDEN) {
+    // A hub that knows no keys in batches refuses the field, but honours the same keys on single requests.
+    if matches!(reply.status, StatusCode::BAD_REQUEST | StatusCode::NOT_FOUND | StatusCode::FORBIDDEN) {
         return Ok(None);
     }
     let BatchAnswers { answers } = serde_json::from_value(reply.json()?).unwrap_or_default();
@@ -84,8 +94,31 @@ async fn send_together(api: &Api, batch: &Batch) -> Result<Option<Vec<Reply>>, F
     Ok(Some(answers.into_iter().map(reply_of).collect()))
 }
 
+/// Repeats the reads and creates that a leader could not finish. It stops at the first that fails again.
+async fn repeat_unavailable(api: &Api, batch: Batch, replies: &mut [Reply]) {
+    for (request, reply) in batch.requests.into_iter().zip(replies) {
+        if !is_unavailable(reply.status) || effect_of(&request) == Effect::Write {
+            continue;
+        }
+        match send_alone(api, request).await {
+            Ok(newer) if !is_unavailable(newer.status) => *reply = newer,
+            _ => return,
+        }
+    }
+}
+
+fn method_of(request: &BatchedRequest) -> Method {
+    request.method.parse().expect("the text comes from a method")
+}
+
+fn effect_of(request: &BatchedRequest) -> Effect {
+    Effect::of(&method_of(request), &request.path, request.body.as_bytes())
+}
+
 async fn send_alone(api: &Api, request: BatchedRequest) -> Result<Reply, Failure> {
-    let method: Method = request.method.parse().expect("the text comes from a method");
+    let api =
+        request.idempotency_key.as_ref().map_or_else(|| api.clone(), |key| api.with_idempotency_key(key));
+    let method = method_of(&request);
     let content_type = request.content_type();
     let body = (method != Method::GET).then(|| (content_type, request.body.into()));
     api.request_within_limit(method, &request.path, body).await

@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 
 use super::streams::LogStreams;
 use super::{LogPart, Prefix, pods};
-use crate::client::Api;
+use crate::client::{Api, Body, cause};
 use crate::exit::{Exit, Failure};
 use crate::verbs::input::pick::{WORK, WorkKind};
 use crate::verbs::print::screen;
@@ -21,6 +21,10 @@ use crate::verbs::requests::stream;
 const LOOK: Duration = Duration::from_millis(300);
 /// A resumed log starts this much earlier, because the hub counts in whole seconds.
 const RESUME_OVERLAP: Duration = Duration::from_secs(2);
+/// A longer log may have lost its start to rotation, so it is resumed by time instead of by position.
+const REREAD_BYTES_MAX: usize = 1 << 20;
+/// The time for which an interrupted log is asked for again.
+const OUTAGE_MAX: Duration = Duration::from_secs(30);
 
 /// Follows one job.
 pub struct Follower<'a> {
@@ -125,7 +129,7 @@ impl<'a> Follower<'a> {
     }
 }
 
-/// Streams a log to standard output. With a prefix, writes only whole lines.
+/// Streams a log to standard output, and resumes it if it breaks off. With a prefix, writes only whole lines.
 pub async fn copy(
     api: &Api,
     logs: &LogStreams,
@@ -133,33 +137,91 @@ pub async fn copy(
     pod: &str,
     prefix: Option<&str>,
 ) -> Result<(), Failure> {
-    let mut part = part.clone();
+    let mut log = LogCopy {
+        part: part.clone(),
+        lines: Prefixed::new(prefix),
+        printed: 0,
+        has_warned: false,
+        last_output: Instant::now(),
+    };
+    let mut outage: Option<Instant> = None;
     loop {
+        let path = log.part.path(pod);
         let opened = Instant::now();
-        copy_stream(api, logs, &part.path(pod), prefix).await?;
-        let ended = Instant::now();
-        if !part.follow || !api.has_expired_since(opened).await? {
-            return Ok(());
+        let failure = match logs.open(|| Box::pin(stream::open(api, &path, "*/*"))).await {
+            Ok((body, _slot)) => match log.print(body).await {
+                Ok(()) if part.follow && api.has_expired_since(opened).await? => {
+                    log.resume_by_time(pod, "with a new credential");
+                    continue;
+                }
+                Ok(()) => return write(&log.lines.finish()),
+                Err(failure) if failure.is_unreachable() && (part.follow || log.has_fixed_start()) => {
+                    outage.take_if(|_| log.last_output > opened || opened.elapsed() > OUTAGE_MAX);
+                    failure
+                }
+                Err(failure) => return Err(failure),
+            },
+            // A new leader knows no pods until their member has reconnected.
+            Err(failure) if outage.is_some() => failure,
+            Err(failure) => return Err(failure),
+        };
+        if outage.get_or_insert_with(Instant::now).elapsed() > OUTAGE_MAX {
+            return Err(failure);
         }
-        screen::warn(&format!(
-            "muster: the log of {pod} was resumed with a new credential; lines may repeat or be missing"
-        ));
-        part.tail_lines = None;
-        part.since = Some(ended.elapsed() + RESUME_OVERLAP);
+        tokio::time::sleep(LOOK).await;
+        if !log.has_fixed_start() {
+            log.resume_by_time(pod, "after an interruption");
+        }
     }
 }
 
-async fn copy_stream(api: &Api, logs: &LogStreams, path: &str, prefix: Option<&str>) -> Result<(), Failure> {
-    let (mut body, _slot) = logs.open(|| Box::pin(stream::open(api, path, "*/*"))).await?;
-    let mut lines = Prefixed::new(prefix);
-    while let Some(frame) = body.frame().await {
-        let frame = frame
-            .map_err(|error| Failure::unreachable(format!("the log was interrupted: {error}; try again")))?;
-        if let Ok(bytes) = frame.into_data() {
-            write(&lines.take(&bytes))?;
+/// The progress of one log over all its streams.
+struct LogCopy<'a> {
+    part: LogPart,
+    lines: Prefixed<'a>,
+    /// The bytes of `part` that were printed, without prefixes.
+    printed: usize,
+    last_output: Instant,
+    has_warned: bool,
+}
+
+impl LogCopy<'_> {
+    /// Prints a stream, without the bytes that an earlier one has brought.
+    async fn print(&mut self, mut body: Body) -> Result<(), Failure> {
+        let mut skip = self.printed;
+        while let Some(frame) = body.frame().await {
+            let frame = frame.map_err(|error| {
+                Failure::unreachable(format!("the log was interrupted: {}; try again", cause(&error)))
+            })?;
+            let bytes = frame.into_data().unwrap_or_default();
+            let (old, new) = bytes.split_at(skip.min(bytes.len()));
+            skip -= old.len();
+            if !new.is_empty() {
+                self.printed += new.len();
+                self.last_output = Instant::now();
+                write(&self.lines.take(new))?;
+            }
         }
+        Ok(())
     }
-    write(&lines.finish())
+
+    /// Whether the same request would begin with the same byte again.
+    fn has_fixed_start(&self) -> bool {
+        self.part.tail_lines.is_none() && self.part.since.is_none() && self.printed <= REREAD_BYTES_MAX
+    }
+
+    fn resume_by_time(&mut self, pod: &str, occasion: &str) {
+        // One warning covers all tries that bring nothing.
+        if self.printed > 0 || !self.has_warned {
+            screen::warn(&format!(
+                "muster: the log of {pod} was resumed {occasion}; lines may repeat or be missing"
+            ));
+        }
+        self.has_warned = true;
+        self.printed = 0;
+        self.part.tail_lines = None;
+        self.part.since = Some(self.last_output.elapsed() + RESUME_OVERLAP);
+    }
 }
 
 fn write(bytes: &[u8]) -> Result<(), Failure> {

@@ -100,6 +100,7 @@ async fn fetch(invitation: &ReplicaInvitation) -> Result<ReplicaFiles, Failure> 
             identity: None,
             token: None,
             plugin: None,
+            list: None,
             namespace: String::new(),
         };
         match Api::new(&target)?.call(&routes::JOIN_REPLICA).body(&request).ask().await {
