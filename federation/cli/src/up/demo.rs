@@ -16,8 +16,8 @@ use muster_api::members::DrainRequest;
 use muster_api::models::{AliasRequest, RegisterRequest};
 use muster_api::routes;
 use muster_api::users::IssueRequest;
+use muster_files::dataset::Manifest;
 use muster_files::{Rules, Scan};
-use muster_member_agent::Manifest;
 use serde_json::{Value, json};
 
 use self::script::{Job, Script, Team, Transfer};
