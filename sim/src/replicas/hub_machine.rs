@@ -123,7 +123,7 @@ impl StateMachine for HubMachine {
         let events = std::mem::take(&mut self.events);
         match std::mem::take(&mut self.reopened) {
             true => self.watch_cache.reset(self.state.revision()),
-            false => self.watch_cache.push(&events),
+            false => self.watch_cache.push(&events, self.state.time()),
         }
         let state = Arc::clone(&self.state);
         self.outlet.borrow_mut().happened.push(AppliedBatch { applied, state, events: Some(events) });

@@ -180,6 +180,7 @@ impl World {
             replica.disk.remove(&pack.key);
             self.seen.insert("a sweep deletes a pack");
         }
+        replica.memory.offers.forget_absent(&replica.disk.keys().cloned().collect());
     }
 
     /// Damages a pack, unless that would break the condition of the promise.

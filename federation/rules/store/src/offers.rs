@@ -27,7 +27,8 @@ pub struct Offers {
 #[derive(Clone, Default)]
 struct Offer {
     last_time: TimeMs,
-    uploads: BTreeSet<Key>,
+    /// Most packs have one upload or none, for which a set would take half a kilobyte.
+    uploads: Vec<Key>,
     /// The time of the last request without an upload's name. Leaders of older releases send no name.
     unnamed: Option<TimeMs>,
 }
@@ -38,7 +39,8 @@ impl Offers {
         let offer = self.packs.entry(pack).or_default();
         offer.last_time = now;
         match upload {
-            Some(upload) => offer.uploads.extend([upload.clone()]),
+            Some(upload) if offer.uploads.contains(upload) => {}
+            Some(upload) => offer.uploads.push(upload.clone()),
             None => offer.unnamed = Some(now),
         }
     }
@@ -54,8 +56,18 @@ impl Offers {
             // An upload that opened after `as_of` is missing from `open`, but has not ended.
             if offer.last_time < as_of {
                 offer.uploads.retain(|upload| open.contains_key(upload));
+                offer.uploads.shrink_to_fit();
             }
             !offer.uploads.is_empty() || as_of.since(offer.last_time) < GRACE
+        });
+    }
+
+    /// Drops the offers of ended uploads for packs that were deleted or never arrived. They protect nothing, and no
+    /// quota limits their number. [`Offers::forget_ended`] finds those uploads.
+    pub fn forget_absent(&mut self, present: &BTreeSet<PackKey>) {
+        self.packs.retain(|pack, offer| {
+            let may_arrive = !offer.uploads.is_empty() || offer.unnamed.is_some();
+            may_arrive || present.contains(pack)
         });
     }
 
@@ -91,5 +103,21 @@ mod tests {
         assert!(offers.is_held(&pack, &open), "the upload takes longer than a day");
         offers.forget_ended(&BTreeMap::new(), offered.plus(GRACE));
         assert_eq!(offers.last_time(&pack), None);
+    }
+
+    #[test]
+    fn the_offer_of_an_absent_pack_ends_with_its_upload() {
+        let packs = [1, 2, 3, 4].map(|byte| PackKey::new("team", ContentDigest([byte; 32])));
+        let [stored, deleted, on_its_way, unnamed] = packs.clone();
+        let [ended, slow] = ["ended", "slow"].map(|name| Key::upload("team", name));
+        let mut offers = Offers::default();
+        offers.note(stored.clone(), Some(&ended), TimeMs(10));
+        offers.note(deleted, Some(&ended), TimeMs(10));
+        offers.note(on_its_way, Some(&slow), TimeMs(10));
+        offers.note(unnamed, None, TimeMs(10));
+
+        offers.forget_ended(&BTreeMap::from([(slow, OpenUpload { since: TimeMs(1), bytes: 1 })]), TimeMs(20));
+        offers.forget_absent(&BTreeSet::from([stored]));
+        assert_eq!(packs.map(|pack| offers.last_time(&pack).is_some()), [true, false, true, true]);
     }
 }

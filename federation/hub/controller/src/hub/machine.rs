@@ -160,7 +160,7 @@ impl StateMachine for HubMachine {
         if std::mem::take(&mut self.reopened) {
             self.watch_cache.reset(self.state.revision());
         } else {
-            self.watch_cache.push(&events);
+            self.watch_cache.push(&events, self.state.time());
         }
         self.publish(applied, Some(Arc::new(events)));
     }

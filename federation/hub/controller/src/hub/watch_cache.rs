@@ -4,12 +4,16 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use muster_model::{Event, Key, Kind, Object, Revision, kinds};
+use muster_model::{DurationMs, Event, Key, Kind, Object, Revision, TimeMs, kinds};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
 /// Changes kept of each kind. A change holds two objects, most of whose text is shared.
 const RING_MAX: usize = 8_192;
+/// The age at which a change is dropped, as Kubernetes compacts them. A ring would otherwise grow for hours.
+const AGE_MAX: DurationMs = DurationMs::from_secs(300);
+/// Changes kept at any age, so that a client of a quiet hub can resume after a long pause.
+const RING_MIN: usize = 256;
 /// Bytes of progress that a ring keeps. Progress is the many versions of Jobs, Runs and Clusters that shares cause.
 const PROGRESS_MAX_BYTES: usize = 512 << 10;
 /// The same limit while a client watches the kind, so that a slow one does not lose its watch.
@@ -38,9 +42,14 @@ pub struct Gone;
 /// Marks a kind as watched by a client until it is dropped.
 pub type Watcher = Arc<()>;
 
+struct Slot {
+    change: Arc<Change>,
+    progress_bytes: usize,
+    added: TimeMs,
+}
+
 struct Ring {
-    /// Each change with the bytes of progress that it counts for.
-    changes: VecDeque<(Arc<Change>, usize)>,
+    changes: VecDeque<Slot>,
     progress_bytes: usize,
     /// Each open watch holds a clone.
     watchers: Watcher,
@@ -53,17 +62,24 @@ struct Ring {
 }
 
 impl Ring {
-    fn push(&mut self, change: Arc<Change>, progress_bytes: usize) {
-        self.progress_bytes += progress_bytes;
-        self.changes.push_back((change, progress_bytes));
+    fn push(&mut self, slot: Slot) {
+        let now = slot.added;
+        self.progress_bytes += slot.progress_bytes;
+        self.changes.push_back(slot);
         self.is_due = true;
+        while self.has_surplus(now) {
+            let dropped = self.changes.pop_front().expect("it is not empty");
+            self.complete_after = dropped.change.revision;
+            self.progress_bytes -= dropped.progress_bytes;
+        }
+    }
+
+    fn has_surplus(&self, now: TimeMs) -> bool {
         let is_watched = Arc::strong_count(&self.watchers) > 1;
         let progress_max = if is_watched { WATCHED_PROGRESS_MAX_BYTES } else { PROGRESS_MAX_BYTES };
-        while self.changes.len() > RING_MAX || self.progress_bytes > progress_max {
-            let (dropped, bytes) = self.changes.pop_front().expect("it is not empty");
-            self.complete_after = dropped.revision;
-            self.progress_bytes -= bytes;
-        }
+        let is_old = self.changes.front().is_some_and(|oldest| now.since(oldest.added) > AGE_MAX);
+        let changes_max = if is_old { RING_MIN } else { RING_MAX };
+        self.changes.len() > changes_max || self.progress_bytes > progress_max
     }
 
     /// A new ring is due, because it may be created between a reset and the publication of its state.
@@ -93,7 +109,7 @@ pub struct WatchCache {
 
 impl WatchCache {
     /// Records the changes of one batch of entries. Subscribers learn of them at the next [`WatchCache::wake`].
-    pub fn push(&self, events: &[Event]) {
+    pub fn push(&self, events: &[Event], now: TimeMs) {
         let mut rings = self.rings.write();
         let start = *self.start.read();
         let workloads = Kind::new(kinds::WORKLOAD);
@@ -113,8 +129,12 @@ impl WatchCache {
             // The change of a job in a queue is also one of its Workload.
             let is_queued = old.iter().chain(new).any(|object| object.workload().is_some());
             for kind in [&key.kind].into_iter().chain(is_queued.then_some(&workloads)) {
-                ring_of(&mut rings, kind, start)
-                    .push(Arc::clone(&change), progress_bytes(&change, has_shares));
+                let slot = Slot {
+                    change: Arc::clone(&change),
+                    progress_bytes: progress_bytes(&change, has_shares),
+                    added: now,
+                };
+                ring_of(&mut rings, kind, start).push(slot);
             }
         }
     }
@@ -164,8 +184,8 @@ impl WatchCache {
         if after < ring.complete_after && !muster_model::mutant!(watch_gap_unnoticed) {
             return Err(Gone);
         }
-        let first = ring.changes.partition_point(|(change, _)| change.revision <= after);
-        Ok(ring.changes.range(first..).take(limit).map(|(change, _)| Arc::clone(change)).collect())
+        let first = ring.changes.partition_point(|slot| slot.change.revision <= after);
+        Ok(ring.changes.range(first..).take(limit).map(|slot| Arc::clone(&slot.change)).collect())
     }
 }
 
@@ -188,11 +208,11 @@ mod tests {
         let pods = Kind::new("pods");
         assert!(cache.since(&pods, Revision(9), 10).is_err());
         assert_eq!(cache.since(&pods, Revision(10), 10).map(|found| found.len()), Ok(0));
-        cache.push(&[change("pods", 11), change("jobs", 12), change("pods", 13)]);
+        cache.push(&[change("pods", 11), change("jobs", 12), change("pods", 13)], TimeMs(0));
         let found = cache.since(&pods, Revision(11), 10).expect("in the ring");
         assert_eq!(found.iter().map(|change| change.revision.0).collect::<Vec<_>>(), [13]);
         let many: Vec<Event> = (0..RING_MAX as u64).map(|i| change("pods", 14 + i)).collect();
-        cache.push(&many);
+        cache.push(&many, TimeMs(0));
         assert!(cache.since(&pods, Revision(12), 10).is_err(), "13 was dropped, and perhaps more");
         assert!(cache.since(&pods, Revision(13), 10).is_ok());
     }
@@ -204,11 +224,25 @@ mod tests {
             let _watcher = is_watched.then(|| cache.watcher(&runs));
             let mut batch: Vec<Event> = (1..=2_000).map(|revision| change(kinds::RUN, revision)).collect();
             batch.extend(has_shares.then(|| change(kinds::SHARE, 2_001)));
-            cache.push(&batch);
+            cache.push(&batch, TimeMs(0));
             assert!(cache.since(&runs, Revision(1_700), 1).is_ok(), "a watch can follow its list");
             cache.since(&runs, Revision(0), 1).is_ok()
         };
         assert!(!reaches_back(true, false));
         assert!(reaches_back(true, true) && reaches_back(false, false));
+    }
+
+    #[test]
+    fn old_changes_are_dropped_except_for_the_newest() {
+        let (cache, pods, start) = (WatchCache::default(), Kind::new("pods"), TimeMs(0));
+        let batch: Vec<Event> = (1..=1_000).map(|revision| change("pods", revision)).collect();
+        cache.push(&batch, start);
+        cache.push(&[change("pods", 1_001)], start.plus(AGE_MAX));
+        assert!(cache.since(&pods, Revision(0), 1).is_ok());
+
+        cache.push(&[change("pods", 1_002)], start.plus(DurationMs::HOUR));
+        let last_dropped = 1_002 - RING_MIN as u64;
+        assert!(cache.since(&pods, Revision(last_dropped - 1), 1).is_err());
+        assert!(cache.since(&pods, Revision(last_dropped), 1).is_ok());
     }
 }
