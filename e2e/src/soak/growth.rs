@@ -10,8 +10,12 @@ use super::site::{SPARED, Site};
 use crate::bench::process::own_bytes;
 
 const PAUSE: Duration = Duration::from_secs(5);
-/// The allowed growth is a tenth and this much, because results and history accumulate, and the log grows in whole segments.
-const SLACK_BYTES: u64 = 24 << 20;
+/// The allowed growth is a tenth and this much, because Events stay for an hour.
+const MEMORY_SLACK_BYTES: u64 = 1 << 20;
+/// The same for a disk, on which history accumulates, and the log grows in whole segments.
+const DISK_SLACK_BYTES: u64 = 24 << 20;
+/// The number of medians that are printed of each series.
+const POINTS: usize = 10;
 /// Packs of removed trees stay until a namespace has used twice its quota. Those of committed trees are fetched beyond that.
 const STORE_QUOTAS_MAX: u64 = 3;
 
@@ -20,16 +24,20 @@ pub async fn watch(site: &Site) -> anyhow::Result<()> {
     let data_dir = site.federation.dir.join("controllers").join(replica);
     let member_dir = site.federation.dir.join("members").join(agent);
     let pids = SPARED.map(|name| site.federation.pid(name));
-    let mut series: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
+    let mut series: BTreeMap<(&str, u64), Vec<u64>> = BTreeMap::new();
     let mut most_stored = 0;
     while site.goes_on_after(PAUSE).await {
-        for (name, bytes) in [
-            ("a replica's memory", own_bytes(pids[0])),
-            ("an agent's memory", own_bytes(pids[1])),
-            ("a replica's disk without packs", disk_bytes(&data_dir, &data_dir.join("store"))),
-            ("an agent's disk", disk_bytes(&member_dir, Path::new(""))),
+        for (name, slack_bytes, bytes) in [
+            ("a replica's memory", MEMORY_SLACK_BYTES, own_bytes(pids[0])),
+            ("an agent's memory", MEMORY_SLACK_BYTES, own_bytes(pids[1])),
+            (
+                "a replica's disk without packs",
+                DISK_SLACK_BYTES,
+                disk_bytes(&data_dir, &data_dir.join("store")),
+            ),
+            ("an agent's disk", DISK_SLACK_BYTES, disk_bytes(&member_dir, Path::new(""))),
         ] {
-            series.entry(name).or_default().push(bytes);
+            series.entry((name, slack_bytes)).or_default().push(bytes);
         }
         most_stored = most_stored.max(disk_bytes(&data_dir.join("store"), Path::new("")));
     }
@@ -37,12 +45,12 @@ pub async fn watch(site: &Site) -> anyhow::Result<()> {
     if SPARED.map(|name| site.federation.pid(name)) != pids {
         site.fail(&format!("{replica} or {agent} has ended without being killed"));
     }
-    for (name, samples) in series {
-        let [middle, last] = later_thirds(&samples);
-        site.judge(
-            is_flat(middle, last),
-            &format!("{name} went from {} to {} MiB", middle >> 20, last >> 20),
-        );
+    for ((name, slack_bytes), samples) in series {
+        // Caches fill during the first third.
+        let [_, middle, last] = medians(&samples);
+        let line = medians::<POINTS>(&samples).map(|bytes| bytes >> 20);
+        let finding = format!("{name} went from {} to {} MiB; by tenths: {line:?}", middle >> 20, last >> 20);
+        site.judge(is_flat(middle, last, slack_bytes), &finding);
     }
     let finding = format!(
         "a replica's packs took up to {} MiB, with a quota of {}",
@@ -53,17 +61,17 @@ pub async fn watch(site: &Site) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the medians of the middle and the last third. Caches fill during the first.
-fn later_thirds(samples: &[u64]) -> [u64; 2] {
-    [1, 2].map(|third| {
-        let mut part = samples[samples.len() * third / 3..samples.len() * (third + 1) / 3].to_vec();
+/// Returns the medians of equal parts of a series.
+fn medians<const PARTS: usize>(samples: &[u64]) -> [u64; PARTS] {
+    std::array::from_fn(|index| {
+        let mut part = samples[samples.len() * index / PARTS..samples.len() * (index + 1) / PARTS].to_vec();
         part.sort_unstable();
         part.get(part.len() / 2).copied().unwrap_or_default()
     })
 }
 
-fn is_flat(before: u64, after: u64) -> bool {
-    after <= before + before / 10 + SLACK_BYTES
+fn is_flat(before: u64, after: u64, slack_bytes: u64) -> bool {
+    after <= before + before / 10 + slack_bytes
 }
 
 /// Adds up the blocks below a path, without those below `except`. Files that vanish meanwhile count as empty.
@@ -88,10 +96,10 @@ mod tests {
     fn a_leak_is_growth_and_a_warm_up_or_a_peak_is_not() {
         for (mib, expected) in [
             ([10, 50, 90, 100, 100, 100, 100, 900, 100], true),
-            ([20, 40, 60, 80, 100, 120, 140, 160, 180], false),
+            ([29, 32, 35, 39, 42, 45, 49, 52, 55], false),
         ] {
-            let [middle, last] = later_thirds(&mib.map(|mib: u64| mib << 20));
-            assert_eq!(is_flat(middle, last), expected, "{mib:?}");
+            let [_, middle, last] = medians(&mib.map(|mib: u64| mib << 20));
+            assert_eq!(is_flat(middle, last, MEMORY_SLACK_BYTES), expected, "{mib:?}");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The soak test: three replicas with the shipped timeouts work for half an hour under faults, and lose no acknowledged result.
 //!
 //! ```text
-//!  work     sweeps with outputs, datasets, models  --acknowledged--> read back at the end
+//!  work     sweeps with outputs, datasets, models  --acknowledged--> results: read back, then removed
 //!  traffic  requests to a Deployment
 //!  faults   preemptions, killed replicas and agents, damaged packs, a full quota
 //!  growth   memory and disk
@@ -9,6 +9,7 @@
 
 mod faults;
 mod growth;
+mod results;
 mod site;
 mod traffic;
 mod work;
@@ -58,17 +59,17 @@ async fn run(site: &mut Site, minutes: u32) -> anyhow::Result<()> {
     let caller = traffic::deploy(site).await?;
     site.begin(Duration::from_secs(60) * minutes);
     let site = &*site;
-    let (sweeps, uploads, (), (), (), ()) = tokio::try_join!(
+    let (sweeps, uploads, ..) = tokio::try_join!(
         work::run_sweeps(site),
         work::upload(site),
+        results::expire_jobs(site),
         faults::inject(site),
         faults::fill_quota(site),
         traffic::call(site, &caller),
         growth::watch(site),
     )?;
-    for result in sweeps.iter().chain(&uploads) {
-        result.read_back(site).await?;
-    }
+    sweeps.read_back(site).await?;
+    uploads.read_back(site).await?;
     for activity in work::ACTIVITIES.iter().chain(&faults::ACTIVITIES) {
         site.require(activity);
     }

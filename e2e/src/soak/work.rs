@@ -1,11 +1,11 @@
-//! Sweeps, datasets and models. A command that exits with 0 acknowledges its result, which must be readable at the end.
+//! Sweeps, datasets and models. A command that exits with 0 acknowledges its result, which must stay readable.
 
 use std::fs;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use serde_json::Value;
 
+use super::results::{Acknowledged, EXPIRING_JOBS, Results};
 use super::site::Site;
 use crate::local::{condition, job_path, runs_of, until};
 
@@ -13,40 +13,13 @@ const SWEEPS: &str = "acknowledged sweeps";
 const STOPPED: &str = "sweeps with stopped pods";
 const DATASETS: &str = "acknowledged datasets";
 const MODELS: &str = "acknowledged models";
-pub const ACTIVITIES: [&str; 4] = [SWEEPS, STOPPED, DATASETS, MODELS];
+pub const ACTIVITIES: [&str; 5] = [SWEEPS, STOPPED, DATASETS, MODELS, EXPIRING_JOBS];
 
 /// A sweep takes the GPUs of both queues, so that a job of the other queue preempts it.
 const INDEXES: usize = 8;
 const FILE_BYTES: u64 = 4 << 10;
 const PAUSE: Duration = Duration::from_secs(1);
 const UPLOAD_PAUSE: Duration = Duration::from_secs(5);
-
-/// An acknowledged result.
-pub struct Acknowledged {
-    /// The command that fetches it, without `--to`.
-    fetch: String,
-    /// The path and the content of each file.
-    files: Vec<(PathBuf, Vec<u8>)>,
-}
-
-impl Acknowledged {
-    pub async fn read_back(&self, site: &Site) -> anyhow::Result<()> {
-        let folder = tempfile::tempdir_in(site.path("."))?;
-        if let Err(refusal) = site.muster(&format!("{} --to {}", self.fetch, folder.path().display())).await?
-        {
-            site.fail(&refusal.to_string());
-            return Ok(());
-        }
-        for (path, content) in &self.files {
-            if fs::read(folder.path().join(path)).ok().as_ref() == Some(content) {
-                site.count("files read back");
-            } else {
-                site.fail(&format!("`muster {}`: {} is missing or differs", self.fetch, path.display()));
-            }
-        }
-        Ok(())
-    }
-}
 
 /// Creates the queues and the dataset of the sweeps.
 pub async fn prepare(site: &Site) -> anyhow::Result<()> {
@@ -62,24 +35,31 @@ pub async fn prepare(site: &Site) -> anyhow::Result<()> {
 }
 
 /// Adds a dataset and a model in turns. A full quota or a fault may refuse them.
-pub async fn upload(site: &Site) -> anyhow::Result<Vec<Acknowledged>> {
-    let mut results = Vec::new();
+pub async fn upload(site: &Site) -> anyhow::Result<Results> {
+    let mut results = Results::default();
     let mut number = 0;
     while site.goes_on_after(UPLOAD_PAUSE).await {
         number += 1;
-        let (activity, add, fetch) = if number % 2 == 0 {
-            (DATASETS, format!("dataset add data-{number} upload"), format!("dataset get data-{number}"))
+        let (activity, add, fetch, remove) = if number % 2 == 0 {
+            (
+                DATASETS,
+                format!("dataset add data-{number} upload"),
+                format!("dataset get data-{number}"),
+                format!("dataset remove data-{number}"),
+            )
         } else {
             (
                 MODELS,
                 format!("model register model-{number} --from upload"),
                 format!("model get model-{number}@1"),
+                format!("model delete model-{number}"),
             )
         };
         let content = fs::read(site.write_random("upload", FILE_BYTES)?)?;
         if site.try_muster(&add).await?.is_ok() {
             site.count(activity);
-            results.push(Acknowledged { fetch, files: vec![("part".into(), content)] });
+            let files = vec![("part".into(), content)];
+            results.add(site, Acknowledged { fetch, remove, files }).await?;
         } else {
             site.count("refused uploads");
         }
@@ -88,12 +68,14 @@ pub async fn upload(site: &Site) -> anyhow::Result<Vec<Acknowledged>> {
 }
 
 /// Runs one sweep after the other.
-pub async fn run_sweeps(site: &Site) -> anyhow::Result<Vec<Acknowledged>> {
-    let mut results = Vec::new();
+pub async fn run_sweeps(site: &Site) -> anyhow::Result<Results> {
+    let mut results = Results::default();
     let mut number = 0;
     while site.goes_on_after(PAUSE).await {
         number += 1;
-        results.extend(run_sweep(site, &format!("sweep-{number}")).await?);
+        if let Some(result) = run_sweep(site, &format!("sweep-{number}")).await? {
+            results.add(site, result).await?;
+        }
     }
     Ok(results)
 }
@@ -130,7 +112,11 @@ async fn run_sweep(site: &Site, name: &str) -> anyhow::Result<Option<Acknowledge
     let file = |index| {
         (format!("{index}/result").into(), [inputs.as_slice(), format!("{index}\n").as_bytes()].concat())
     };
-    Ok(Some(Acknowledged { fetch: format!("outputs job/{name}"), files: (0..INDEXES).map(file).collect() }))
+    Ok(Some(Acknowledged {
+        fetch: format!("outputs job/{name}"),
+        remove: format!("outputs job/{name} --remove"),
+        files: (0..INDEXES).map(file).collect(),
+    }))
 }
 
 /// Checks that each index has completed once, by the hub's account and by the pods' own.
