@@ -49,6 +49,7 @@ export LD_PRELOAD FAKETIME_TIMESTAMP_FILE=$PWD/clock FAKETIME_CACHE_DURATION=1 F
 # `muster up` would renew the administrator's certificate, so it only founds the hub. Its member stays away.
 mkdir -p hub/controllers secrets
 mount -t tmpfs -o size=2600m,mode=700 disk hub/controllers
+# shellcheck disable=SC2119
 launch_hub
 eventually prints '1 of 1 ready' muster status
 cp hub/kubeconfig admin
