@@ -30,9 +30,10 @@ pub async fn with_images() -> Option<ProcessWorld> {
         ..Registries::default()
     };
     let store =
-        Store::open(&state.join("images"), u64::MAX, registries, muster_container::UserIds::One).unwrap();
+        Store::open(&state.join("images"), u64::MAX, registries.clone(), muster_container::UserIds::One)
+            .unwrap();
     store.pull(&Request::new(IMAGE, Logins::default()).unwrap()).finished().await.unwrap();
-    world.config.images = Some(ImageSettings::default());
+    world.config.images = Some(ImageSettings { registries, ..ImageSettings::default() });
     world.config.has_limits = true;
     Some(world)
 }

@@ -15,5 +15,6 @@ mod probes;
 mod processes;
 mod shim_faults;
 mod slurm_world;
+mod team_images;
 mod users;
 mod worlds;
