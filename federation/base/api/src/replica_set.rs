@@ -54,6 +54,8 @@ pub struct ReplicaBacklog {
     pub history_gaps: u64,
     /// Such a replica refuses to lead.
     pub has_wrong_clock: bool,
+    /// The bytes of files that its disk can still take.
+    pub room_bytes: u64,
 }
 
 /// The addresses of a replica, each as `HOST:PORT`.

@@ -33,6 +33,8 @@ pub struct Disk {
     pub swept: Notify,
     /// Keeps writes from the deletion of a damaged pack, which would otherwise hit its replacement.
     pub replacing: RwLock<()>,
+    /// The name of this replica, for refusals.
+    replica: String,
     data_dir: PathBuf,
     max_bytes: u64,
     share_bytes: u64,
@@ -45,12 +47,13 @@ pub struct Disk {
 }
 
 impl Disk {
-    pub fn open(data_dir: &Path, config: &StoreConfig) -> anyhow::Result<Disk> {
+    pub fn open(replica: &str, data_dir: &Path, config: &StoreConfig) -> anyhow::Result<Disk> {
         Ok(Disk {
             packs: PackStore::folder(data_dir, STORE_FOLDER)?,
             wants_room: Notify::new(),
             swept: Notify::new(),
             replacing: RwLock::new(()),
+            replica: replica.to_owned(),
             data_dir: data_dir.to_owned(),
             max_bytes: config.max_bytes(),
             share_bytes: QUOTAS_PER_SHARE * (u64::from(config.namespace_mib) << 20),
@@ -63,6 +66,18 @@ impl Disk {
 
     pub fn stored_bytes(&self) -> u64 {
         *self.stored_bytes.lock()
+    }
+
+    /// Returns the bytes that fit below the cap and above the reserve. A disk that cannot be asked has no room.
+    pub fn room_bytes(&self) -> u64 {
+        let below_cap = self.max_bytes.saturating_sub(self.stored_bytes());
+        let above_reserve = self.free_bytes().unwrap_or(0).saturating_sub(self.reserve_bytes);
+        below_cap.min(above_reserve)
+    }
+
+    /// Returns the reason why a pack of this size would be refused now.
+    pub fn lack_of_room(&self, size: u64) -> Option<String> {
+        self.check_room(self.stored_bytes(), size).err().map(|error| error.to_string())
     }
 
     /// Writes an upload's pack within its namespace's share. Packs of committed trees use `write`, so that a lowered
@@ -86,7 +101,10 @@ impl Disk {
         }
         *self.used_shares.lock().entry(Arc::clone(&key.namespace)).or_default() += size.max(BLOCK_BYTES);
         let _no_deletion = self.replacing.read().await;
-        self.packs.write(key, bytes).await
+        match self.packs.write(key, bytes).await {
+            Err(Error::Refused { status: 507, message }) => Err(self.refusal(&message)),
+            result => result,
+        }
     }
 
     /// Lists the packs, and corrects their total size and the used shares.
@@ -151,9 +169,10 @@ impl Disk {
         if used + size <= self.share_bytes {
             return Ok(());
         }
-        let message = "the namespace's files and aborted uploads take twice its quota on a hub replica's disk; \
-                       try again when its other uploads have ended, or raise store.namespaceMib";
-        Err(Error::Refused { status: 507, message: message.to_owned() })
+        Err(self.refusal(
+            "the namespace's files and aborted uploads take twice its quota on the disk; \
+             try again when its other uploads have ended, or raise store.namespaceMib",
+        ))
     }
 
     fn reserve(&self, size: u64) -> Result<(), Error> {
@@ -164,20 +183,35 @@ impl Disk {
     }
 
     fn check_room(&self, stored: u64, size: u64) -> Result<(), Error> {
-        let full = |message: &str| Err(Error::Refused { status: 507, message: message.to_owned() });
         if stored + size > self.max_bytes {
-            return full("the store is full; free room with `muster store`, or raise store.maxMib");
-        }
-        let disk = statvfs(&self.data_dir)
-            .map_err(|error| Error::Unavailable(format!("the free space cannot be read: {error}")))?;
-        // The free space does not show the other writes in flight yet.
-        let needed = self.reserve_bytes + WRITING_BYTES_MAX as u64;
-        if u128::from(disk.blocks_available()) * u128::from(disk.fragment_size()) < u128::from(needed) {
-            return full(
-                "a hub replica's disk has no room above store.reserveMib; free room with `muster store`, \
-                 enlarge the disk, or set store.bucket",
+            return Err(
+                self.refusal("the store is full; free room with `muster store`, or raise store.maxMib")
             );
         }
+        let free_bytes = self.free_bytes()?;
+        // The free space does not show the other writes in flight yet.
+        if free_bytes < self.reserve_bytes + WRITING_BYTES_MAX as u64 {
+            return Err(self.refusal(&format!(
+                "its disk has {} MiB free, which leaves no room above store.reserveMib ({}); \
+                 free or enlarge that disk, remove files with `muster store`, or set store.bucket",
+                free_bytes >> 20,
+                self.reserve_bytes >> 20
+            )));
+        }
         Ok(())
+    }
+
+    fn free_bytes(&self) -> Result<u64, Error> {
+        let disk = statvfs(&self.data_dir).map_err(|error| {
+            Error::Unavailable(format!(
+                "hub replica {}: the free space cannot be read: {error}",
+                self.replica
+            ))
+        })?;
+        Ok(disk.blocks_available().saturating_mul(disk.fragment_size()))
+    }
+
+    fn refusal(&self, reason: &str) -> Error {
+        Error::Refused { status: 507, message: format!("hub replica {}: {reason}", self.replica) }
     }
 }

@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, RwLock};
 
 use super::disk::Disk;
-use super::replicas::{Replicas, parse_uri};
+use super::replicas::{OwnCopy, Replicas, parse_uri};
 use crate::clock::now;
 use crate::config::{Allowed, ControllerConfig, StoreConfig};
 use crate::hub::Hub;
@@ -91,7 +91,7 @@ impl Store {
             refusals: AtomicU64::new(0),
             copies: Mutex::default(),
             bucket_trouble: Mutex::default(),
-            disk: Disk::open(&config.data_dir, &config.store).context("the store's folder")?,
+            disk: Disk::open(&config.name, &config.data_dir, &config.store).context("the store's folder")?,
             replicas: Replicas::new(hub.clone()),
             suspects: Mutex::default(),
             wants_repair: Notify::new(),
@@ -106,6 +106,11 @@ impl Store {
     /// The size of the packs on this replica's disk.
     pub fn disk_bytes(&self) -> u64 {
         self.disk.stored_bytes()
+    }
+
+    /// The bytes of files that this replica's disk can still take.
+    pub fn room_bytes(&self) -> u64 {
+        self.disk.room_bytes()
     }
 
     /// Counts a failed request if it lacked room.
@@ -154,6 +159,13 @@ impl Store {
         indexes.packs += index.packs.len();
         indexes.by_root.insert(root.clone(), Arc::clone(&index));
         Ok(index)
+    }
+
+    /// Drops the cached indexes of all other trees.
+    pub(super) fn keep_indexes(&self, roots: &BTreeSet<PackKey>) {
+        let mut indexes = self.indexes.lock();
+        indexes.by_root.retain(|root, _| roots.contains(root));
+        indexes.packs = indexes.by_root.values().map(|index| index.packs.len()).sum();
     }
 
     /// Returns a verified pack. Its loss shows in the findings of its trees soon after.
@@ -229,8 +241,32 @@ impl Store {
             return bucket.packs().write(key, bytes).await;
         }
         self.check_full_disk()?;
-        let own_copy = self.disk.write_upload(key, bytes.clone());
-        let other_copies = self.replicas.push(upload, key, &bytes);
+        let size = bytes.len() as u64;
+        let Some(reason) = self.reason_to_skip_disk(size) else {
+            return match self.write_with_own_copy(upload, key, bytes).await {
+                // The disk has filled meanwhile, and the client's next try goes past it.
+                Err(Error::Refused { status: 507, message }) if self.reason_to_skip_disk(size).is_some() => {
+                    Err(Error::Unavailable(message))
+                }
+                result => result,
+            };
+        };
+        self.disk.wants_room.notify_one();
+        match self.replicas.push(upload, key, &bytes, OwnCopy::Refused(reason)).await {
+            // The majority needs this disk after all, so the write waits for its sweep.
+            Err(Error::Refused { status: 507, .. }) => self.write_with_own_copy(upload, key, bytes).await,
+            result => result,
+        }
+    }
+
+    /// Returns this disk's refusal of a pack, if the other replicas are a majority without it.
+    fn reason_to_skip_disk(&self, size: u64) -> Option<String> {
+        self.disk.lack_of_room(size).filter(|_| self.replicas.are_a_majority())
+    }
+
+    async fn write_with_own_copy(&self, upload: &Key, key: &PackKey, bytes: Bytes) -> Result<(), Error> {
+        let own_copy = Box::pin(self.disk.write_upload(key, bytes.clone()));
+        let other_copies = self.replicas.push(upload, key, &bytes, OwnCopy::Stored);
         tokio::try_join!(own_copy, other_copies).map(drop)
     }
 

@@ -4,7 +4,8 @@
 //!  api, agents --> uploads --> room: the quota
 //!                         `--> handle --> disk, bucket
 //!                                    `--> replicas --(a connection of its own)--> handle of another replica
-//!  in the background: scrub finds damage --> fetch replaces it; upkeep deletes what nothing needs
+//!  in the background: scrub finds damage --> fetch replaces it; upkeep deletes what nothing needs;
+//!                     hand_over replaces a leader without room
 //! ```
 //!
 //! `muster_store` makes the decisions. Callers check the rights; this module knows no users.
@@ -12,6 +13,7 @@
 mod curves;
 mod disk;
 mod fetch;
+mod hand_over;
 mod handle;
 mod own_trees;
 mod replicas;

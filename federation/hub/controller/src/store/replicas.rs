@@ -15,7 +15,7 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt, TryFutureExt, future::BoxFuture};
 use muster_consensus::ReplicaId;
 use muster_files::{Error, PackKey};
-use muster_model::Key;
+use muster_model::{Key, mutant};
 use muster_proto::federation::MAX_FILES_MESSAGE_BYTES;
 use muster_proto::federation::pb::FilesRequest;
 use muster_proto::federation::pb::files_client::FilesClient;
@@ -37,6 +37,13 @@ pub struct Replicas {
     pushes: Mutex<BTreeMap<ReplicaId, Arc<Semaphore>>>,
 }
 
+/// This replica's part in a majority.
+pub enum OwnCopy {
+    Stored,
+    /// Its disk has no room, for this reason.
+    Refused(String),
+}
+
 struct Replica {
     channel: Channel,
     pushes: Arc<Semaphore>,
@@ -50,11 +57,9 @@ impl Replicas {
         Replicas { hub, pushes: Mutex::default() }
     }
 
-    /// The number of other replicas that a majority needs.
-    fn needed(&self) -> usize {
-        let settled = self.hub.peers().settled_names();
-        let majority = settled.len() / 2 + 1;
-        majority - usize::from(settled.contains_key(&self.hub.id()))
+    /// Whether the other replicas can form a majority without this one.
+    pub fn are_a_majority(&self) -> bool {
+        self.settled().len() > self.hub.peers().settled_names().len() / 2
     }
 
     /// Returns one read of a pack for each replica. A read starts when it is awaited.
@@ -69,7 +74,7 @@ impl Replicas {
     }
 
     /// Sends a pack to the settled replicas, and waits for a majority. An upload thus never runs far ahead of its copies.
-    pub async fn push(&self, upload: &Key, pack: &PackKey, bytes: &Bytes) -> Result<(), Error> {
+    pub async fn push(&self, upload: &Key, pack: &PackKey, bytes: &Bytes, own: OwnCopy) -> Result<(), Error> {
         let put =
             FilesRequest { body: bytes.clone(), upload: upload.name.to_string(), ..request("PUT", pack) };
         let mut pushes = Vec::new();
@@ -82,14 +87,14 @@ impl Replicas {
             });
             pushes.push(task.map(|ended| ended.unwrap_or_else(|_| Err(no_majority()))).boxed());
         }
-        self.majority(pushes).await
+        self.majority(own, pushes).await
     }
 
     /// Waits until enough replicas have all packs of a tree.
-    pub async fn confirm(&self, upload: &Key, root: &PackKey) -> Result<(), Error> {
+    pub async fn confirm(&self, upload: &Key, root: &PackKey, own: OwnCopy) -> Result<(), Error> {
         let post = FilesRequest { upload: upload.name.to_string(), ..request("POST", root) };
         let replies = self.settled().iter().map(|replica| replica.send(post.clone(), TREE_TIMEOUT)).collect();
-        self.majority(replies).await
+        self.majority(own, replies).await
     }
 
     fn others(&self) -> Vec<Replica> {
@@ -115,19 +120,23 @@ impl Replicas {
         self.others().into_iter().filter(|replica| replica.is_settled).collect()
     }
 
-    async fn majority(&self, replies: Vec<Reply>) -> Result<(), Error> {
-        let mut replies: FuturesUnordered<Reply> = replies.into_iter().collect();
-        let mut missing = self.needed();
-        let mut failure = no_majority();
-        while missing > 0 {
-            match replies.next().await {
-                Some(Ok(_)) => missing -= 1,
-                Some(Err(full @ Error::Refused { status: 507, .. })) => failure = full,
-                Some(Err(error)) => tracing::debug!(%error, "a replica did not store packs"),
-                None => return Err(failure),
-            }
+    async fn majority(&self, own: OwnCopy, mut replies: Vec<Reply>) -> Result<(), Error> {
+        let settled = self.hub.peers().settled_names();
+        if settled.contains_key(&self.hub.id()) {
+            replies.push(own.into_reply());
         }
-        Ok(())
+        majority_of(settled.len(), replies).await
+    }
+}
+
+impl OwnCopy {
+    fn into_reply(self) -> Reply {
+        let result = match self {
+            OwnCopy::Stored => Ok(Bytes::new()),
+            OwnCopy::Refused(_) if mutant!(refused_copy_counts) => Ok(Bytes::new()),
+            OwnCopy::Refused(message) => Err(Error::Refused { status: 507, message }),
+        };
+        std::future::ready(result).boxed()
     }
 }
 
@@ -151,6 +160,37 @@ impl Replica {
     }
 }
 
+/// Waits until most of so many voters have stored something.
+///
+/// A 507 ends the upload, and makes the leader remove spare trees. It is therefore returned only if the full disks
+/// alone rule out a majority. Otherwise a replica was busy or away, and the client tries again.
+async fn majority_of(voters: usize, replies: Vec<Reply>) -> Result<(), Error> {
+    let majority = voters / 2 + 1;
+    let mut replies: FuturesUnordered<Reply> = replies.into_iter().collect();
+    let mut copies = 0;
+    let mut refusals = Vec::new();
+    while let Some(reply) = replies.next().await {
+        match reply {
+            Ok(_) => copies += 1,
+            Err(Error::Refused { status: 507, message }) => refusals.push(message),
+            Err(error) => tracing::debug!(%error, "a replica did not store packs"),
+        }
+        if copies == majority {
+            return Ok(());
+        }
+    }
+    if refusals.is_empty() {
+        return Err(no_majority());
+    }
+    let message = refusals.join("; ");
+    if refusals.len() + majority > voters {
+        return Err(Error::Refused { status: 507, message });
+    }
+    Err(Error::Unavailable(format!(
+        "{message}. Another hub replica did not store the files either; see `muster replicas`"
+    )))
+}
+
 fn request(method: &str, pack: &PackKey) -> FilesRequest {
     let uri = format!("{}/{}", pack.namespace, pack.digest);
     FilesRequest { method: method.to_owned(), uri, ..FilesRequest::default() }
@@ -164,4 +204,42 @@ pub fn parse_uri(uri: &str) -> Option<PackKey> {
 
 fn no_majority() -> Error {
     Error::Unavailable("a majority of the hub replicas does not have the files yet; try again".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn reply(disk: &str) -> Reply {
+        match disk {
+            "stored" => OwnCopy::Stored.into_reply(),
+            "full" => OwnCopy::Refused("no room".to_owned()).into_reply(),
+            _ => std::future::ready(Err(no_majority())).boxed(),
+        }
+    }
+
+    #[tokio::test]
+    async fn full_disks_never_count_and_refuse_only_if_no_majority_has_room() {
+        for (disks, expected) in [
+            ("full", Err(507)),
+            ("full stored stored", Ok(())),
+            ("full stored away", Err(503)),
+            ("full full stored", Err(507)),
+            ("full full stored stored stored", Ok(())),
+            ("full full stored stored away", Err(503)),
+        ] {
+            let replies: Vec<Reply> = disks.split(' ').map(reply).collect();
+            let result = majority_of(replies.len(), replies).await;
+            let status =
+                result.map_err(|error| if let Error::Refused { status, .. } = error { status } else { 503 });
+            assert_eq!(status, expected, "{disks}");
+        }
+    }
+
+    #[cfg(debug_assertions)]
+    #[test]
+    fn a_mutant_that_counts_a_refused_copy_is_caught() {
+        let test: fn() = full_disks_never_count_and_refuse_only_if_no_majority_has_room;
+        muster_model::mutants::assert_each_is_caught(&[("refused_copy_counts", test)]);
+    }
 }

@@ -14,6 +14,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::fetch::keep_fetching;
+use super::hand_over::hand_over_when_full;
 use super::handle::Store;
 use super::scrub::{keep_asking_bucket, keep_verifying};
 use super::templates::renew_templates;
@@ -51,6 +52,10 @@ pub fn start(
     let store = Store::open(config, hub.clone(), vault.clone())?;
     let uploads = Arc::new(Uploads::new(Arc::new(store)));
     tokio::spawn(cancel.clone().run_until_cancelled_owned(maintain(Arc::clone(&uploads))));
+    if uploads.store.bucket.is_none() {
+        let store = Arc::clone(&uploads.store);
+        hub.spawn_duty(cancel, move |_| hand_over_when_full(Arc::clone(&store)));
+    }
     Ok(uploads)
 }
 
@@ -125,37 +130,48 @@ impl Sweeps {
         }
         let needs = self.needs(store, state).await;
         let listing = Listing { packs: store.disk.list().await?, is_full };
+        let mut present: BTreeSet<PackKey> = listing.packs.iter().map(|pack| pack.key.clone()).collect();
         for pack in self.disk.step(listing, &needs, began) {
             if store.delete(&store.disk.packs, &pack.key, began).await? {
                 store.disk.release(&pack);
+                present.remove(&pack.key);
             }
         }
-        self.sweep_bucket(store, &needs, began).await
+        present.extend(self.sweep_bucket(store, &needs, began).await?);
+        store.offers.lock().forget_absent(&present);
+        store.keep_indexes(&roots(state));
+        Ok(())
     }
 
-    /// Deletes the bucket's unneeded packs, if this replica leads.
+    /// Deletes the bucket's unneeded packs, if this replica leads. Returns the packs that it found there.
     ///
     /// All replicas share the bucket, but only the leader knows which packs the open uploads have offered. A
     /// successor may promise a client a pack that this replica has chosen to delete. The term is therefore
     /// checked before each deletion, and a replica that finds itself a follower forgets how long packs have
     /// been unreferenced.
-    async fn sweep_bucket(&mut self, store: &Store, needs: &Needs, began: TimeMs) -> Result<(), Error> {
+    async fn sweep_bucket(
+        &mut self,
+        store: &Store,
+        needs: &Needs,
+        began: TimeMs,
+    ) -> Result<Vec<PackKey>, Error> {
         let (Some(bucket), Some(term)) = (&store.bucket, store.hub.leads()) else {
             // Only the leader sees offers, so a later term counts from its own start.
             self.bucket = Sweeper::default();
-            return Ok(());
+            return Ok(Vec::new());
         };
         let place = bucket.packs();
         let packs = place.list().await?;
         suspect_unlisted(store, needs, &packs).await?;
         let is_full = packs.iter().map(|pack| pack.bytes).sum::<u64>() > store.config.max_bytes();
+        let found = packs.iter().map(|pack| pack.key.clone()).collect();
         for pack in self.bucket.step(Listing { packs, is_full }, needs, began) {
             if store.hub.leads() != Some(term) {
                 break;
             }
             store.delete(&place, &pack.key, began).await?;
         }
-        Ok(())
+        Ok(found)
     }
 
     fn note_uploads(&mut self, state: &State, began: TimeMs) {

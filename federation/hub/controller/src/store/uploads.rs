@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use super::handle::{Source, Store, gone, read_or_discard, status_of, verified, wrong_size};
+use super::replicas::OwnCopy;
 use super::room::{Room, sizes_of};
 use super::turns::Turns;
 
@@ -130,8 +131,12 @@ impl Uploads {
             lookups.buffer_unordered(LOOKUPS_MAX).boxed().try_collect::<()>().await?;
         } else {
             self.verify_unseen(upload, root, &index.packs).await;
-            store.fetch_tree(root).await?;
-            store.replicas.confirm(upload, root).await?;
+            let own_copy = match store.fetch_tree(root).await {
+                Ok(()) => OwnCopy::Stored,
+                Err(Error::Refused { status: 507, message }) => OwnCopy::Refused(message),
+                Err(error) => return Err(error),
+            };
+            store.replicas.confirm(upload, root, own_copy).await?;
         }
         Ok(index.bytes)
     }

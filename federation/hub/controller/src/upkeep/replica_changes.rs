@@ -61,6 +61,7 @@ pub fn backlog(store: &Store, state: &State) -> ReplicaBacklog {
         unverified_trees: trees.unverified,
         history_gaps: gaps as u64,
         has_wrong_clock: store.hub.status().borrow().replica.is_held_back,
+        room_bytes: store.room_bytes(),
     }
 }
 
@@ -71,7 +72,7 @@ pub async fn survey(store: &Store) -> Survey {
     let mut answers = join_all(questions).await;
     answers.push(Some(backlog(store, &hub.stale())));
     // An answer counts for the id that it names, because a removed replica may still answer under its successor's name.
-    let entry = |ReplicaBacklog { id, trees, unverified_trees, history_gaps, has_wrong_clock }| {
+    let entry = |ReplicaBacklog { id, trees, unverified_trees, history_gaps, has_wrong_clock, .. }| {
         (id, Backlog { trees, unverified_trees, history_gaps, has_wrong_clock })
     };
     let membership = hub.status().borrow().replica.membership.clone();
