@@ -2,10 +2,11 @@
 
 use muster_model::{
     Allotment, Amount, Budget, BudgetSpec, Charge, ChargeLine, ClusterQueue, Consumed, Evicted, FairStrategy,
-    Flavor, FlavorQuota, Fungibility, Inactive, LocalQueue, OtherRequest, Pending, PendingJob, PendingReason,
-    PodTraits, PodsReady, Preemption, PreemptionHistory, PreemptionPolicy, PriorityClass, QueueRequest,
-    QueueStatus, Quota, QuotaAmount, QuotaLimits, QuotaSpec, RefreshQueues, ResourceGroup, ResourceQuota,
-    ResourceQuotaSpec, ResourceWeight, SchedulingPolicy, SetActive, StopPolicy, Workload,
+    Flavor, FlavorQuota, Fungibility, Inactive, LocalQueue, OpeningBalance, OtherRequest, Pending,
+    PendingJob, PendingReason, PodTraits, PodsReady, Preemption, PreemptionHistory, PreemptionPolicy,
+    PriorityClass, QueueRequest, QueueStatus, Quota, QuotaAmount, QuotaLimits, QuotaSpec, RefreshQueues,
+    ResourceGroup, ResourceQuota, ResourceQuotaSpec, ResourceWeight, SchedulingPolicy, SetActive, StopPolicy,
+    Workload,
 };
 
 use super::FieldError;
@@ -141,7 +142,12 @@ durable_structs! {
         is_terminating: is_terminating,
         crosses_namespaces: crosses_namespaces,
     }
-    BudgetSpec => BudgetSpec { monthly_limit: monthly_limit_micro_usd, warn_at_percent: warn_at_percent }
+    BudgetSpec => BudgetSpec {
+        monthly_limit: monthly_limit_micro_usd,
+        warn_at_percent: warn_at_percent,
+        opening: opening,
+    }
+    OpeningBalance => OpeningBalance { at: at_ms, spent: spent_micro_usd }
     Budget => Budget {
         spec: spec required,
         counted_since: counted_since_ms,

@@ -46,7 +46,7 @@ pub use clouds::instances;
 pub use clouds::pool_lessons::{BootConsole, MemberAbilities, Misfit, PoolLessons};
 pub use clouds::spot::{Interruptions, Notice, Notices};
 pub use costs::billing::{AttemptPrice, Creator, IntentPrice, JobRequest, RentedGpus, Reprice, Submission};
-pub use costs::budget::{Budget, BudgetSpec};
+pub use costs::budget::{Budget, BudgetSpec, OpeningBalance};
 pub use costs::cost_meter::{Accrual, CostMeter, HourlyRate};
 pub use costs::data::{
     BUILT_IN_SOURCE, DatasetSpec, EgressPrice, FeedResult, GpuPrice, HeldPrice, PartialReplica,

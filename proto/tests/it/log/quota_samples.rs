@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use muster_model::*;
 
-const BUDGET: BudgetSpec = BudgetSpec { monthly_limit: MicroUsd(5_000_000_000), warn_at_percent: 80 };
+const BUDGET: BudgetSpec = BudgetSpec::new(MicroUsd(5_000_000_000), 80);
 
 pub fn commands() -> [Command; 2] {
     let (job, pending) = (

@@ -1,6 +1,6 @@
 //! A namespace's spending limit per calendar month, in UTC.
 
-use crate::{DurationMs, MicroUsd, TimeMs};
+use crate::{Added, DurationMs, MicroUsd, TimeMs};
 
 /// The settings of a `Budget`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -9,6 +9,17 @@ pub struct BudgetSpec {
     pub monthly_limit: MicroUsd,
     /// The percentage of the limit at which the hub warns.
     pub warn_at_percent: u32,
+    /// The balance with which a new budget starts. Only the command that creates it has one.
+    pub opening: Added<OpeningBalance>,
+}
+
+/// A namespace's spending of one month so far. The ledger is not part of the state, so the proposer sums it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct OpeningBalance {
+    /// The time of the sum.
+    pub at: TimeMs,
+    /// The spending from the start of that month.
+    pub spent: MicroUsd,
 }
 
 /// A budget and its account. Spending grows evenly between two changes.
@@ -16,7 +27,7 @@ pub struct BudgetSpec {
 pub struct Budget {
     /// The limit and the threshold.
     pub spec: BudgetSpec,
-    /// The start of the month, or the budget's creation if that is later.
+    /// The start of the month, or the later creation of a budget that had no opening balance.
     pub counted_since: TimeMs,
     /// The time up to which `spent` is counted.
     pub at: TimeMs,
@@ -26,10 +37,30 @@ pub struct Budget {
     pub hourly: MicroUsd,
 }
 
+impl BudgetSpec {
+    /// Creates settings without an opening balance.
+    pub const fn new(monthly_limit: MicroUsd, warn_at_percent: u32) -> BudgetSpec {
+        let opening = Added(OpeningBalance { at: TimeMs(0), spent: MicroUsd(0) });
+        BudgetSpec { monthly_limit, warn_at_percent, opening }
+    }
+}
+
 impl Budget {
     /// Opens a budget with nothing spent.
     pub fn new(spec: BudgetSpec, now: TimeMs) -> Budget {
         Budget { spec, counted_since: now, at: now, ..Budget::default() }
+    }
+
+    /// Opens a budget at its opening balance, in a namespace whose attempts cost `hourly`.
+    pub fn open(mut spec: BudgetSpec, hourly: MicroUsd, now: TimeMs) -> Budget {
+        // A stored balance would make the next update look like a change of the settings.
+        let opening = std::mem::take(&mut spec.opening);
+        if !opening.is_set() || crate::mutant!(new_budgets_start_empty) {
+            return Budget { hourly, ..Budget::new(spec, now) };
+        }
+        // The proposer's clock may be ahead of the leader's.
+        let at = opening.at.min(now);
+        Budget { spec, counted_since: at.month_start(), at, spent: opening.spent, hourly }.advanced(now)
     }
 
     /// Returns the account at a later time, which may be in another month.

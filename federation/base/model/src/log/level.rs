@@ -8,7 +8,7 @@ mod needs;
 pub use self::needs::{agent_level_of, level_of, level_of_fault};
 
 /// The highest level that this version supports. An entry that needs more stops the replica.
-pub const FEATURE_LEVEL: u32 = 61;
+pub const FEATURE_LEVEL: u32 = 63;
 
 /// Members whose clocks drift get a condition.
 pub const DRIFT_ALARMS: u32 = 1;
@@ -171,3 +171,7 @@ pub const DEMANDS: u32 = 59;
 pub const POOL_LESSONS: u32 = 60;
 /// Agents pass parameters to autoscalers, and announce the end of Nodes with a limited lifetime.
 pub const ORDER_PARAMETERS: u32 = 61;
+/// A new Budget starts with its namespace's spending of the month.
+pub const OPENING_BALANCES: u32 = 62;
+/// The jobs of a game day's probes need no queue.
+pub const PROBES_WITHOUT_QUEUE: u32 = 63;

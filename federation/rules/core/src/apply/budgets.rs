@@ -62,9 +62,22 @@ impl Step<'_> {
         let new = Budget { spent: now.spent + change.one_off, hourly: now.hourly + change.hourly, ..now };
         let object = self.store(Object { status: Status::Budget(Box::new(new)), ..Object::clone(&there) });
         if (new.is_low(), new.is_exhausted()) > (old.is_low(), old.is_exhausted()) {
-            let reason = if new.is_exhausted() { StopCause::OverBudget.effects().event } else { "BudgetLow" };
-            self.note(&object, reason, &new.summary(), EventSeverity::Warning);
+            self.warn_of_spending(&object, &new);
         }
+    }
+
+    /// Warns if a new budget starts beyond its threshold, which it will then never pass.
+    pub(super) fn tell_opening_balance(&mut self, object: &Object) {
+        let Some(budget) = object.budget() else { return };
+        // Entries of earlier versions have no balance, and must record no Event even for a limit of 0.
+        if budget.spent > MicroUsd(0) && budget.is_low() {
+            self.warn_of_spending(object, budget);
+        }
+    }
+
+    fn warn_of_spending(&mut self, object: &Object, budget: &Budget) {
+        let reason = if budget.is_exhausted() { StopCause::OverBudget.effects().event } else { "BudgetLow" };
+        self.note(object, reason, &budget.summary(), EventSeverity::Warning);
     }
 }
 

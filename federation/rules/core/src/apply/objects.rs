@@ -65,6 +65,7 @@ impl Step<'_> {
         self.avoid_checkpoint_folder_of_namesake(&mut object);
         let object = self.store(object);
         self.tell_created_job(&object);
+        self.tell_opening_balance(&object);
         self.tell_models(&object);
         self.tell_data_versions(&object);
         self.announce_reader(&object);
@@ -257,10 +258,9 @@ impl Step<'_> {
         match spec {
             Spec::Opaque => Status::Opaque,
             Spec::Quota(spec) => Status::Quota(Arc::new(Quota { spec: spec.clone(), status: None })),
-            Spec::Budget(spec) => Status::Budget(Box::new(Budget {
-                hourly: self.hourly_in(&key.namespace),
-                ..Budget::new(*spec, self.time)
-            })),
+            Spec::Budget(spec) => {
+                Status::Budget(Box::new(Budget::open(*spec, self.hourly_in(&key.namespace), self.time)))
+            }
             Spec::ResourceQuota(spec) => Status::ResourceQuota(Box::new(ResourceQuota::new(spec))),
             Spec::IdlePolicy(spec) => Status::IdlePolicy(Arc::clone(spec)),
             Spec::Notifier(spec) => Status::Notifier(Box::new(Notifier::new(spec, self.state.revision))),

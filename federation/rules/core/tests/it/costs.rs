@@ -113,7 +113,7 @@ impl Hub {
     }
 
     fn add_budget(&mut self, name: &str, uid: u128) {
-        let spec = BudgetSpec { monthly_limit: usd(1_000), warn_at_percent: 80 };
+        let spec = BudgetSpec::new(usd(1_000), 80);
         self.0.ok(create(Key::new(kinds::BUDGET, "default", name), uid, Spec::Budget(spec)));
     }
 
@@ -211,6 +211,25 @@ fn booking_run_and_budget_follow_the_price() {
     hub.end(5, &job);
     assert_eq!(hub.booked(), ["j 49.00"]);
     assert_eq!(hub.budget("early", 9).spent, usd(49));
+}
+
+#[test]
+fn a_new_budget_starts_at_its_opening_balance() {
+    const FEBRUARY: u64 = 31 * 24;
+    // The hours of the sum and of the entry, and the dollars one hour after the entry.
+    for (summed, created, spent) in [(3, 3, 108), (2, 3, 116), (9, 3, 108), (FEBRUARY - 1, FEBRUARY + 1, 16)]
+    {
+        let mut hub = Hub::new();
+        hub.0.ok(Command::RaiseFeatureLevel { level: level::OPENING_BALANCES });
+        hub.place("j", 100, 1, "a");
+        hub.start(1, &job_key("j"));
+        let settings = BudgetSpec::new(usd(1_000), 80);
+        let opening = Added(OpeningBalance { at: hour(summed), spent: usd(100) });
+        let spec = Spec::Budget(BudgetSpec { opening, ..settings });
+        hub.at(created).ok(create(Key::new(kinds::BUDGET, "default", "team"), 60, spec));
+        let budget = hub.budget("team", created + 1);
+        assert_eq!((budget.spent, budget.spec), (usd(spent), settings), "summed in hour {summed}");
+    }
 }
 
 #[test]
@@ -393,6 +412,7 @@ fn an_exchange_after_the_end_of_a_job_takes_nothing_from_the_overhead() {
 #[test]
 fn mutants_of_costs_are_caught() {
     mutants::assert_each_is_caught(&[
+        ("new_budgets_start_empty", a_new_budget_starts_at_its_opening_balance),
         ("new_price_backdated", booking_run_and_budget_follow_the_price),
         ("pools_pay_for_their_jobs", a_pool_books_its_cost_beyond_its_jobs_outside_the_budgets),
     ]);

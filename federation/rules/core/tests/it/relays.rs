@@ -89,7 +89,7 @@ fn relaying() -> World {
     for command in joining("c", 30) {
         world.ok(command);
     }
-    let budget = BudgetSpec { monthly_limit: MicroUsd(1_000), warn_at_percent: 80 };
+    let budget = BudgetSpec::new(MicroUsd(1_000), 80);
     world.ok(create(Key::new(kinds::BUDGET, "default", "team"), 400, Spec::Budget(budget)));
     world.ok(create(corpus(), 500, dataset(&[])));
     world.ok(holds("a"));

@@ -140,7 +140,7 @@ fn a_claim_that_is_not_counted_starts_only_without_a_budget() {
     assert!(feasible(&with_claim("job j 1x0", DeviceClaim::default())).is_empty(), "it is unresolved");
     let mut world = with_claim("job j 1x0", uncounted());
     assert_eq!(feasible(&world).len(), 3);
-    let budget = Budget::new(BudgetSpec { monthly_limit: MicroUsd(1_000_000), warn_at_percent: 80 }, NOW);
+    let budget = Budget::new(BudgetSpec::new(MicroUsd(1_000_000), 80), NOW);
     let key = Key::new(kinds::BUDGET, "default", "month");
     world.put(key.clone(), Status::Budget(Box::new(budget)), false);
     assert!(feasible(&world).is_empty());

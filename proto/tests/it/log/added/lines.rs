@@ -185,4 +185,7 @@ pub const LINES: &[(&str, u32)] = &[
     ("BurstLearn.lessons = 2 PoolLessons", level::POOL_LESSONS),
     ("BurstKeepConsole.pool = 1 Key", level::POOL_LESSONS),
     ("BurstKeepConsole.console = 2 BootConsole", level::POOL_LESSONS),
+    ("BudgetSpec.opening = 3 OpeningBalance", level::OPENING_BALANCES),
+    ("OpeningBalance.at_ms = 1 uint64", level::OPENING_BALANCES),
+    ("OpeningBalance.spent_micro_usd = 2 sint64", level::OPENING_BALANCES),
 ];

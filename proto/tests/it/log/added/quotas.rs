@@ -1,9 +1,12 @@
-//! The bytes of the fields by which quotas count a job's pods and resource claims.
+//! The bytes of the fields by which quotas count a job's pods and resource claims, and budgets their spending.
 
 use std::sync::Arc;
 
 use expect_test::expect;
-use muster_model::{Constraints, DeviceClaim, JobSpec, PodTraits, QuotaAmount, Spec, level};
+use muster_model::{
+    Added, BudgetSpec, Constraints, DeviceClaim, JobSpec, MicroUsd, OpeningBalance, PodTraits, QuotaAmount,
+    Spec, TimeMs, level,
+};
 
 use super::check_spec;
 
@@ -15,7 +18,7 @@ fn job_with(constraints: Constraints) -> Spec {
 fn image_of_a_job() {
     let image =
         muster_model::ImageUse { key: Some(muster_model::ImageKey::of("python:3.13")), suffices: true };
-    let constraints = Constraints { image: muster_model::Added(image), ..Constraints::default() };
+    let constraints = Constraints { image: Added(image), ..Constraints::default() };
     check_spec(
         job_with(constraints),
         level::IMAGES,
@@ -76,6 +79,22 @@ fn device_claims_of_a_job() {
         65736f757263652e6b38732e696f2f6465766963657310d00f180322003a0361
         64614210feed00000000000000000000000000028201120a100a1b2c3d000040
         008000000000000005
+    "#]],
+    );
+}
+
+#[test]
+fn opening_balance_of_a_budget() {
+    let opening = Added(OpeningBalance { at: TimeMs(7), spent: MicroUsd(9) });
+    let spec = BudgetSpec { opening, ..BudgetSpec::new(MicroUsd(50), 80) };
+    check_spec(
+        Spec::Budget(spec),
+        level::OPENING_BALANCES,
+        &expect![[r#"
+        08011088d2b9c49f34203e8a01610a200a0f627564676574732e6578616d706c
+        6512067465616d2d611a05747261696e120d9a0d0a086410501a040807101218
+        0322003a036164614210feed00000000000000000000000000028201120a100a
+        1b2c3d000040008000000000000005
     "#]],
     );
 }

@@ -208,7 +208,8 @@ pub fn quota_amount() -> Of<QuotaAmount> {
 }
 
 fn budget() -> Of<BudgetSpec> {
-    each!(BudgetSpec { monthly_limit: money(), warn_at_percent: any::<u32>() })
+    let opening = each!(OpeningBalance { at: time(), spent: money() }).prop_map(Added);
+    each!(BudgetSpec { monthly_limit: money(), warn_at_percent: any::<u32>(), opening: opening })
 }
 
 fn amount() -> Of<Amount> {

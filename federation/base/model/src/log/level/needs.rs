@@ -256,6 +256,7 @@ fn level_of_spec(spec: &Spec) -> u32 {
         Spec::Job(spec) => level_of_job(spec).max(spec.inline_placement().map_or(0, level_of_placement)),
         Spec::Placement(spec) => level_of_placement(spec),
         Spec::Quota(crate::QuotaSpec::ClusterQueue(queue)) if queue.min_runtime.is_set() => MIN_RUNTIME,
+        Spec::Budget(spec) if spec.opening.is_set() => OPENING_BALANCES,
         Spec::Quota(_) | Spec::Budget(_) => QUEUES,
         Spec::ResourceQuota(_) => RESOURCE_QUOTAS,
         Spec::Notifier(spec) if spec.topics.contains(&NotifierTopic::NodeHealth) => NODE_HEALTH,

@@ -43,7 +43,7 @@ fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
         errors.push(spec.field("warnAtPercent").invalid("must be between 1 and 100"));
     }
     let monthly_limit = scalar::money(&spec.field("monthlyLimit"), &mut errors).unwrap_or_default();
-    Reading::unless(errors, Spec::Budget(BudgetSpec { monthly_limit, warn_at_percent }))
+    Reading::unless(errors, Spec::Budget(BudgetSpec::new(monthly_limit, warn_at_percent)))
 }
 
 fn show(object: &Object, live: &Live<'_>, out: &mut String) {
