@@ -34,9 +34,12 @@ pub struct OidcProvider {
 }
 
 impl OidcProvider {
+    /// The kind of the stored settings.
+    pub const KIND: &str = "oidcproviders.muster.sh";
+
     /// The key of the stored settings.
     pub fn key() -> Key {
-        Key::new("oidcproviders.muster.sh", "", "hub")
+        Key::new(OidcProvider::KIND, "", "hub")
     }
 
     /// The user that the claims of a token name. The caller verifies the signature.

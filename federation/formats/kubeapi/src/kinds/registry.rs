@@ -2,7 +2,7 @@
 
 use muster_model::Kind;
 
-use super::access::{rbac, reviews, service_account, signing_request};
+use super::access::{oidc_provider, rbac, reviews, service_account, signing_request};
 use super::admission_policy;
 use super::chaos::{fault, game_day};
 use super::companions::{
@@ -90,6 +90,7 @@ pub static ALL: &[&Resource] = &[
     &idle_policy::KIND.resource,
     &notifier::KIND.resource,
     &gateway::KIND.resource,
+    &oidc_provider::KIND.resource,
     &kueue::cluster_queue::KIND.resource,
     &kueue::cluster_queue::COHORT.resource,
     &kueue::local_queue::KIND.resource,
@@ -180,6 +181,7 @@ pub static STORED: &[&StoredKind] = &[
     &idle_policy::KIND,
     &notifier::KIND,
     &gateway::KIND,
+    &oidc_provider::KIND,
     &kueue::cluster_queue::KIND,
     &kueue::cluster_queue::COHORT,
     &kueue::local_queue::KIND,

@@ -142,7 +142,9 @@ fn is_recorded(release: &Release, kind: &str) -> bool {
 }
 
 /// Kinds of which no recording has an object. A kind that is newer than all releases belongs here.
-const KINDS_IN_NO_RECORDING: [&str; 8] = [
+const KINDS_IN_NO_RECORDING: [&str; 9] = [
+    // This needs a provider that answers.
+    "OidcProvider",
     // The hub refuses or derives these.
     "ResourceClaim",
     "CustomResourceDefinition",

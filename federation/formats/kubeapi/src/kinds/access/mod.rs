@@ -1,5 +1,6 @@
 //! The kinds that name users and their rights.
 
+pub(super) mod oidc_provider;
 pub(super) mod rbac;
 pub(super) mod reviews;
 pub(super) mod service_account;

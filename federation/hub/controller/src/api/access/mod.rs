@@ -8,6 +8,7 @@
 pub mod authn;
 pub mod authz;
 pub mod escalation;
+pub mod expiry;
 pub mod impersonation;
 pub mod last_admin;
 pub mod logouts;
@@ -15,3 +16,4 @@ pub mod permit;
 pub mod reviews;
 pub mod secret_use;
 pub mod session;
+pub mod sign_on;

@@ -17,7 +17,7 @@ use muster_model::{
 };
 
 use super::{admission, lookup, read};
-use crate::api::access::last_admin;
+use crate::api::access::{last_admin, sign_on};
 use crate::api::http::call::Call;
 use crate::api::http::lists::{self, Page};
 use crate::api::http::refusal;
@@ -169,6 +169,7 @@ async fn propose(
     key: Key,
     precondition: Precondition,
 ) -> Result<Result<Answer, Rejection>, Status> {
+    sign_on::check_right(call, &key)?;
     let delete = Delete {
         key: key.clone(),
         precondition,

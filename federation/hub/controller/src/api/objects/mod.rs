@@ -14,6 +14,7 @@ mod missing_owners;
 mod model_buckets;
 pub mod node_requests;
 mod notifier_checks;
+mod opening_balance;
 mod pipeline_rights;
 pub mod policy_cache;
 mod price_checks;

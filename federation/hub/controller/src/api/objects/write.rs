@@ -11,7 +11,7 @@ use http::StatusCode;
 use http::header::{CONTENT_TYPE, HeaderName};
 use muster_admission::{Base, Tracking, Write, metadata};
 use muster_core::State;
-use muster_kubeapi::access::Action;
+use muster_kubeapi::access::{Action, OidcProvider};
 use muster_kubeapi::kinds::{Warning, render};
 use muster_kubeapi::managed::Managers;
 use muster_kubeapi::negotiate::{self};
@@ -31,8 +31,8 @@ use super::admission::{self, Allowed};
 use super::change::{self, Change};
 use super::missing_owners::NewOwners;
 use super::reply::Reply;
-use super::{built_in, lookup, model_buckets, notifier_checks, price_checks, probe_checks};
-use crate::api::access::{authz, last_admin};
+use super::{built_in, lookup, model_buckets, notifier_checks, opening_balance, price_checks, probe_checks};
+use crate::api::access::{authz, last_admin, sign_on};
 use crate::api::http::call::{Call, check_level};
 use crate::api::http::refusal;
 use crate::random::random_uid;
@@ -257,7 +257,7 @@ async fn propose(
     allowed: Allowed,
     old_owners: &[Owner],
 ) -> Result<Result<Reply, Rejection>, Status> {
-    let put = Box::new(allowed.put);
+    let mut put = Box::new(allowed.put);
     let mut warnings = for_this_fleet(call, allowed.warnings);
     warnings.extend(allowed.violations);
     let is_new = matches!(put.mode, PutMode::Create { .. });
@@ -268,6 +268,12 @@ async fn propose(
     price_checks::check_price(call, &put.key.name, &put.spec).await?;
     notifier_checks::check(call, &put)?;
     probe_checks::check(call, &put)?;
+    if put.key.is(OidcProvider::KIND) {
+        Box::pin(sign_on::check_object(call, &put)).await?;
+    }
+    if put.key.is(kinds::BUDGET) {
+        warnings.extend(Box::pin(opening_balance::add_to(call, &mut put)).await?);
+    }
     let dry_run = request.options.dry_run;
     let key = put.key.clone();
     if key.is(kinds::INFERENCE_SERVICE) && !dry_run {

@@ -29,12 +29,11 @@ use muster_kubeapi::status::{Reason, Status};
 use muster_model::{Command, Document, Key, Kind, Object, PutMode, TimeMs, kinds, level};
 
 use super::{issue, keys};
-use crate::api::access::{authn, authz, impersonation, last_admin};
+use crate::api::access::{authn, authz, impersonation, last_admin, sign_on};
 use crate::api::http::call::{Call, check_level, parsed};
 use crate::api::http::respond::{self, Answered};
 use crate::clock::now;
 use crate::hub::{delete, precondition, put};
-use crate::identity::oidc::discover_keys;
 use crate::identity::peer::UserCertificate;
 use crate::identity::pki::USER_LIFETIME;
 use crate::random::random_uid;
@@ -104,7 +103,10 @@ pub async fn answer(call: &Call, verb: UserVerb, body: &[u8]) -> Answered {
         UserVerb::ShowProvider => {
             // The stored document is the request that set it, which may have gone to a newer replica.
             let stored = find(call, &OidcProvider::key(), NO_PROVIDER).await?;
-            Ok(respond::json(routes::OIDC_PROVIDER.status, &render::body(&stored)))
+            let mut settings = render::body(&stored);
+            // This route answers null where an OidcProvider leaves the field out.
+            settings["certificateAuthority"] = settings["certificateAuthority"].take();
+            Ok(respond::json(routes::OIDC_PROVIDER.status, &settings))
         }
         UserVerb::SetProvider => {
             respond::answer(&routes::SET_OIDC_PROVIDER, &set_provider(call, parsed(body)?).await?)
@@ -160,7 +162,7 @@ async fn renew(call: &Call, request: &[u8]) -> Result<Login, Status> {
     Ok(answer)
 }
 
-fn described(call: &Call, identity: &Identity) -> Login {
+pub(super) fn described(call: &Call, identity: &Identity) -> Login {
     Login {
         user: identity.name.clone(),
         groups: identity.groups.clone(),
@@ -171,7 +173,7 @@ fn described(call: &Call, identity: &Identity) -> Login {
     }
 }
 
-fn decoded(request: &str) -> Result<Vec<u8>, Status> {
+pub(super) fn decoded(request: &str) -> Result<Vec<u8>, Status> {
     BASE64_STANDARD.decode(request).map_err(|_| Status::bad_request("request: must be base64"))
 }
 
@@ -205,7 +207,10 @@ async fn list(call: &Call) -> Result<CredentialList, Status> {
 
 fn mark(body: &[u8]) -> Result<Key, Status> {
     let identity = Identity { name: parsed::<UserRequest>(body)?.user, groups: Vec::new() };
-    identity.check().map_err(Status::bad_request)?;
+    // The first certificate of this gateway has no record that could be revoked.
+    if identity.name != muster_kubeapi::access::INSTALLED_GATEWAY {
+        identity.check().map_err(Status::bad_request)?;
+    }
     Ok(disabled_key(&identity.name))
 }
 
@@ -228,17 +233,13 @@ async fn set_provider(call: &Call, asked: api::OidcProvider) -> Result<Success, 
         certificate_authority,
         required_claims,
     };
-    if provider.audience.is_empty() || provider.username_claim.is_empty() {
-        return Err(Status::bad_request("audience and usernameClaim: must not be empty"));
+    sign_on::check_settings(call, provider).await?;
+    let mut document = render::document_of(provider);
+    // The object keeps its labels and annotations.
+    if let Some(stored) = call.newest().await?.get(&OidcProvider::key()) {
+        document.metadata = Arc::clone(&stored.document.metadata);
     }
-    if !provider.required_claims.is_empty() {
-        // An older replica could not read the settings, and would refuse every token.
-        check_level(level::CLIENTS, call.newest().await?.feature_level())?;
-    }
-    discover_keys(provider)
-        .await
-        .map_err(|error| Status::bad_request(format!("issuer: {error:#}; nothing was changed")))?;
-    store(call, OidcProvider::key(), render::document_of(provider)).await
+    store(call, OidcProvider::key(), document).await
 }
 
 async fn find(call: &Call, key: &Key, missing: &str) -> Result<Arc<Object>, Status> {
