@@ -12,6 +12,10 @@ use crate::verbs::requests::hub::HubArgs;
 use crate::verbs::requests::kinds::Kinds;
 
 const FLAVOR: &str = "default-flavor";
+/// Queues borrow only within one flavor, and each file must work alone, so all files have the same flavor. Kustomize
+/// refuses two objects with one name unless their namespaces differ, and API servers drop the namespace of this kind.
+const FLAVOR_COMMENT: &str =
+    "# All queues share this flavor. Its namespace is ignored, and lets kustomize combine their files.\n";
 /// A queue refuses resources without quota, so these get more than any fleet has.
 const UNLIMITED: [(&str, &str); 3] = [("cpu", "1G"), ("memory", "1Ei"), ("ephemeral-storage", "1Ei")];
 
@@ -60,7 +64,8 @@ pub async fn run(args: CreateArgs) -> anyhow::Result<()> {
         }
     }
     for object in &objects {
-        screen::print(&format!("---\n{}", to_yaml(object)?))?;
+        let comment = if object["kind"] == "ResourceFlavor" { FLAVOR_COMMENT } else { "" };
+        screen::print(&format!("---\n{comment}{}", to_yaml(object)?))?;
     }
     screen::warn(&format!(
         "Jobs in namespace {} use it with the label kueue.x-k8s.io/queue-name: {}",
@@ -87,7 +92,11 @@ fn objects(args: &CreateArgs, namespace: &str) -> Vec<Value> {
         )
     };
     let mut all = vec![
-        object("ResourceFlavor", json!({"name": FLAVOR}), json!({})),
+        object(
+            "ResourceFlavor",
+            json!({"name": FLAVOR, "namespace": format!("queue-{}", args.name)}),
+            json!({}),
+        ),
         object("ClusterQueue", json!({"name": args.name}), cluster_queue(args)),
         local(&args.name),
     ];
