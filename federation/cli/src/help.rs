@@ -34,7 +34,9 @@ pub const GROUPS: [Group; 7] = [
     },
     Group {
         heading: "Operate the hub",
-        commands: &["up", "install", "controller", "replicas", "upgrade", "backup", "restore", "inspect"],
+        commands: &[
+            "up", "install", "controller", "replicas", "upgrade", "export", "backup", "restore", "inspect",
+        ],
     },
     Group {
         heading: "Control access",

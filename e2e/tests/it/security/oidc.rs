@@ -49,6 +49,7 @@ async fn id_tokens_survive_an_outage_and_follow_key_rotation() {
         |token: &str| format!("kubectl --token {token} get --raw /apis/batch/v1/namespaces/default/jobs");
     let first = provider("login hub").await;
     shell.ok("sso", &format!("kubectl --token {first} auth whoami"), "oidc:ada").await;
+    the_provider_is_an_object(&shell, &list(&first)).await;
     muster_signs_in_through_a_plugin(&shell, &first).await;
     shell.refused("sso", &list(&provider("login other").await), "another audience").await;
     shell.refused("sso", &list(&first[..=first.rfind('.').unwrap()]), "not signed").await;
@@ -73,6 +74,13 @@ async fn id_tokens_survive_an_outage_and_follow_key_rotation() {
     browser.get(&origin, "/muster/v1/session").await.assert(401, "is disabled");
     shell.ok("admin", "muster auth oidc remove", "").await;
     shell.wait_for("sso", &list(&second), "Unauthorized").await;
+}
+
+async fn the_provider_is_an_object(shell: &Terminal, list_jobs: &str) {
+    shell.ok("admin", "muster export > hub.yaml; kubectl delete oidcprovider hub", "deleted").await;
+    shell.wait_for("sso", list_jobs, "Unauthorized").await;
+    shell.ok("admin", "muster apply -f hub.yaml --prune", "oidcprovider.muster.sh/hub created").await;
+    shell.wait_for("sso", list_jobs, "JobList").await;
 }
 
 /// The script stands in for kubelogin, which would open a browser.

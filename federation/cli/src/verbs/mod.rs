@@ -5,11 +5,12 @@
 //!                         --call (a route of muster_api)----------> answer --grid|output--> text
 //! ```
 //!
-//! Verbs only print the hub's responses: columns, prices and reasons come from the server. Only the patch that `apply`
-//! sends is computed here.
+//! Verbs only print the hub's responses: columns, prices and reasons come from the server. Only the patches and
+//! deletions that `apply` sends are computed here.
 
 pub mod access;
 mod completion;
+pub mod configuration;
 pub mod data;
 pub mod fleet;
 pub mod follow;

@@ -5,6 +5,7 @@ use clap::Subcommand;
 use super::access::{audit, ca, kubeconfig, secrets};
 use super::access::{auth, team, user};
 use super::completion;
+use super::configuration::export;
 use super::data::{checkpoint, dataset, gateway, model, serve, services, store};
 use super::fleet::replay::{simulate, whatif};
 use super::fleet::{
@@ -19,7 +20,7 @@ use crate::exit::Exit;
 /// Subcommands for clients of a hub.
 #[derive(Subcommand)]
 pub enum Verb {
-    /// Create or update objects to match a file
+    /// Create or update objects to match a file or folder
     Apply(apply::ApplyArgs),
     /// Run a command as a job, print its output and return its exit code
     Run(Box<super::jobs::run::RunArgs>),
@@ -105,6 +106,8 @@ pub enum Verb {
     Replicas(replicas::ReplicasArgs),
     /// Finish an upgrade of the hub, or show its progress
     Upgrade(upgrade::UpgradeArgs),
+    /// Print the hub's configuration as manifests, without status and Secrets
+    Export(super::requests::hub::HubArgs),
     /// Save the hub's whole state to a file, while it runs
     Backup(backup::BackupArgs),
     /// Make a new hub from a backup
@@ -143,7 +146,7 @@ pub enum Verb {
 /// Runs a verb.
 pub async fn run(verb: Verb) -> anyhow::Result<Exit> {
     match verb {
-        Verb::Apply(args) => apply::run(args).await,
+        Verb::Apply(args) => Box::pin(apply::run(args)).await,
         Verb::Run(args) => Box::pin(super::jobs::run::run(*args)).await,
         Verb::Sbatch(args) => Box::pin(sbatch::run(args)).await,
         Verb::Retry(args) => Box::pin(retry::run(args)).await,
@@ -186,6 +189,7 @@ pub async fn run(verb: Verb) -> anyhow::Result<Exit> {
         Verb::Checkpoint(args) => checkpoint::run(args).await,
         Verb::Replicas(args) => replicas::run(args).await,
         Verb::Upgrade(args) => upgrade::run(args).await,
+        Verb::Export(hub) => Box::pin(export::run(hub)).await,
         Verb::Backup(args) => backup::run(args).await,
         Verb::Restore(args) => Box::pin(restore::run(&args)).await,
         Verb::Inspect(args) => inspect::run(args).await,

@@ -8,13 +8,13 @@ use serde_json::Value;
 use crate::client::Api;
 use crate::exit::{Exit, Failure};
 use crate::verbs::input::pick::Pick;
-use crate::verbs::jobs::merge::LAST_APPLIED;
 use crate::verbs::print::grid::{Widths, grid, pairs};
 use crate::verbs::print::output;
 use crate::verbs::print::screen::{self, harmless};
 use crate::verbs::print::server_table::{ACCEPT, ServerTable, Show};
 use crate::verbs::requests::hub::HubArgs;
 use crate::verbs::requests::kinds::Kinds;
+use crate::verbs::requests::merge::LAST_APPLIED;
 
 /// Arguments of `muster describe`.
 #[derive(Args)]

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use muster_kubeapi::document::{Dialect, read_yaml};
 use muster_kubeapi::manifests::documents::{identity, objects, values_of_python};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -27,6 +28,19 @@ pub fn documents(text: &str) -> anyhow::Result<Vec<Value>> {
 /// Reads the objects of a file; `-` is standard input. An empty file is rejected as a mistake.
 pub fn read(path: &Path) -> anyhow::Result<Vec<Value>> {
     objects_in(path, &text_of(path)?)
+}
+
+/// Like [`read`], but refuses duplicate keys. The last one wins otherwise, so a forgotten `---` hides a whole object.
+pub fn read_strictly(path: &Path) -> anyhow::Result<Vec<Value>> {
+    let text = text_of(path)?;
+    // Errors of syntax are reported below, where a series of JSON values is valid too.
+    let parsed =
+        read_yaml(text.trim_start_matches('\u{feff}'), COPIES_MAX_MIB, Dialect::Kubectl).unwrap_or_default();
+    if let Some(duplicate) = parsed.into_iter().flat_map(|document| document.duplicates).next() {
+        let advice = "remove one, or put `---` between two objects";
+        return Err(Failure::input(format!("{}: {duplicate}; {advice}", path.display())).into());
+    }
+    objects_in(path, &text)
 }
 
 pub fn text_of(path: &Path) -> Result<String, Failure> {

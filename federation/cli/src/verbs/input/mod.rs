@@ -2,6 +2,7 @@
 
 pub mod ask;
 pub mod documents;
+pub mod folder;
 pub mod object_size;
 pub mod pick;
 pub mod unused_flags;

@@ -7,7 +7,7 @@ use clap::parser::ValueSource;
 use super::pick::JobName;
 
 /// Commands, with all their subcommands, whose subject has no namespace.
-const FLEET_WIDE: [&str; 20] = [
+const FLEET_WIDE: [&str; 21] = [
     "node",
     "audit verify",
     "auth oidc",
@@ -18,6 +18,7 @@ const FLEET_WIDE: [&str; 20] = [
     "chaos",
     "cluster",
     "console",
+    "export",
     "gameday",
     "gateway",
     "prices",

@@ -1,23 +1,25 @@
-//! `muster apply`: creates or updates the hub's objects to match a file.
+//! `muster apply`: creates or updates the hub's objects to match files. `configuration` has the steps of `--prune`.
 
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use http::{Method, StatusCode};
 use muster_api::batch::BatchedRequest;
-use muster_api::url::with_query;
 use serde_json::Value;
 
-use super::{merge, workdir};
+use super::workdir;
 use crate::client::{Api, Reply};
 use crate::exit::{Exit, Failure};
-use crate::verbs::input::documents;
+use crate::verbs::configuration::classes::{self, kind_of};
+use crate::verbs::configuration::prune::Prune;
+use crate::verbs::configuration::write::{missing_namespace, with_options};
+use crate::verbs::input::{documents, folder};
 use crate::verbs::print::output::{self, DataFormat};
 use crate::verbs::print::screen;
 use crate::verbs::requests::batch::{self, Progress};
 use crate::verbs::requests::hub::HubArgs;
 use crate::verbs::requests::kinds::Kinds;
-use crate::verbs::requests::warnings;
+use crate::verbs::requests::{merge, warnings};
 
 const CREATED: &str = "created";
 const CONFIGURED: &str = "configured";
@@ -26,12 +28,15 @@ const UNCHANGED: &str = "unchanged";
 /// Arguments of `muster apply`.
 #[derive(Args)]
 pub struct ApplyArgs {
-    /// File with objects, YAML or JSON; `-` reads standard input
+    /// File with objects, YAML or JSON, or a folder of such files; `-` reads standard input
     #[arg(short, long, value_name = "FILE", required = true)]
     filename: Vec<PathBuf>,
     /// Let the hub check the changes without storing them
-    #[arg(long, value_enum, default_value_t = DryRun::None)]
+    #[arg(long, value_enum, default_value_t = DryRun::None, num_args = 0..=1, default_missing_value = "server")]
     dry_run: DryRun,
+    /// Make the whole hub's configuration equal to the files: undo other edits, and delete the settings that they lack
+    #[arg(long, conflicts_with_all = ["output", "namespace"])]
+    prune: bool,
     /// Print the objects instead of a line each
     #[arg(short, long, value_enum)]
     output: Option<Output>,
@@ -63,37 +68,86 @@ struct Applied {
     is_adopted: bool,
 }
 
-/// Applies the objects in the order of the files, and continues after a failure. Aborts if the hub is unreachable or does not serve one of
-/// the kinds: a job must not start without the rest of its chart.
+/// An object, and the folder of its file.
+type Manifest = (Value, PathBuf);
+
+/// Applies nothing if the hub does not serve one of the kinds: a job must not start without the rest of its chart.
 pub async fn run(args: ApplyArgs) -> anyhow::Result<Exit> {
-    let mut objects = Vec::new();
-    for file in &args.filename {
-        let folder = file.parent().unwrap_or(Path::new(""));
-        objects.extend(documents::read(file)?.into_iter().map(|object| (object, folder)));
-    }
+    let mut objects = read(&args)?;
     let api = args.hub.api()?;
     let kinds = Kinds::ask(&api).await?;
     for (object, _) in &objects {
         kinds.to_apply(object).map_err(|failure| about(failure, object).about("nothing was applied"))?;
     }
+    let all: Vec<&Value> = objects.iter().map(|(object, _)| object).collect();
+    let is_dry_run = args.dry_run == DryRun::Server;
+    let namespaces = all.iter().filter(|object| is_dry_run && kind_of(object) == "Namespace");
+    let assumed: Vec<Value> = namespaces.map(|object| object["metadata"]["name"].clone()).collect();
+    if !args.prune {
+        return merge_all(&api, &kinds, &objects, &assumed, &args).await;
+    }
+
+    let checked = Prune::check(&api, &kinds, &all, is_dry_run).await;
+    let prune = checked.map_err(|failure| failure.about("nothing was applied"))?;
+    objects.retain(|(object, _)| !classes::CONFIGURATION.contains(&kind_of(object)));
+    let written = async {
+        prune.write().await?;
+        merge_all(&api, &kinds, &objects, &assumed, &args).await
+    };
+    written
+        .await
+        .inspect_err(|_| screen::warn("muster: nothing was pruned, because not all objects were applied"))?;
+    prune.delete_the_rest().await
+}
+
+/// Reads the objects in the order of the files. A folder has no order of its own, so dependencies then come first.
+fn read(args: &ApplyArgs) -> anyhow::Result<Vec<Manifest>> {
+    let read_file = if args.prune { documents::read_strictly } else { documents::read };
+    let mut objects = Vec::new();
+    for path in &args.filename {
+        for file in folder::manifests(path)? {
+            let parent = file.parent().unwrap_or(Path::new(""));
+            objects.extend(read_file(&file)?.into_iter().map(|object| (object, parent.to_owned())));
+        }
+    }
+    if args.filename.iter().any(|path| path.is_dir()) {
+        objects.sort_by_key(|(object, _)| classes::rank(kind_of(object)));
+    }
+    Ok(objects)
+}
+
+/// Applies the objects in order, and continues after a failure unless the hub is unreachable. `assumed` names the
+/// namespaces that a dry run would have created.
+async fn merge_all(
+    api: &Api,
+    kinds: &Kinds,
+    objects: &[Manifest],
+    assumed: &[Value],
+    args: &ApplyArgs,
+) -> anyhow::Result<Exit> {
     let mut done = Vec::new();
     let mut progress = Progress::new(objects.len());
-    for group in batch::groups(&objects, |(object, _)| identity(object, &api.namespace)) {
+    for group in batch::groups(objects, |(object, _)| identity(object, &api.namespace)) {
         let mut targets = Vec::new();
         for (object, folder) in group {
-            match Target::new(&api, &kinds, object, folder, args.hub.namespace.as_deref(), args.dry_run).await
-            {
+            match Target::new(api, kinds, object, folder, args.hub.namespace.as_deref(), args.dry_run).await {
                 Err(failure) if failure.is_unreachable() => return Err(about(failure, object).into()),
                 target => targets.push(target),
             }
         }
         let valid: Vec<&Target> = targets.iter().flatten().collect();
-        let applied = apply(&api, &valid).await.map_err(|failure| about(failure, &group[0].0))?;
+        let mut applied = apply(api, &valid).await.map_err(|failure| about(failure, &group[0].0))?;
+        for (target, Applied { reply, .. }) in valid.iter().zip(&mut applied) {
+            if missing_namespace(reply).is_some_and(|name| assumed.contains(&name.into())) {
+                reply.status = StatusCode::CREATED;
+                reply.body = target.object.to_string().into();
+            }
+        }
         let mut applied = applied.into_iter();
         let lines = targets.into_iter().zip(group).map(|(target, (object, _))| {
             let applied = target.map(|_| applied.next().expect("each valid target has a result"));
             applied
-                .and_then(|applied| report(applied, &args, &mut done))
+                .and_then(|applied| report(applied, args, &mut done))
                 .map_err(|failure| about(failure, object))
         });
         progress.report(lines)?;
@@ -244,12 +298,7 @@ impl Target {
     }
 
     fn write(&self, method: &Method, path: &str, body: &Value) -> BatchedRequest {
-        let options = [
-            ("fieldManager", Some("muster".to_owned())),
-            ("fieldValidation", Some("Strict".to_owned())),
-            ("dryRun", self.dry_run.then(|| "All".to_owned())),
-        ];
-        batch::request(method, with_query(path, options), Some(body))
+        batch::request(method, with_options(path, self.dry_run), Some(body))
     }
 }
 
@@ -257,7 +306,9 @@ impl Target {
 fn report(applied: Applied, args: &ApplyArgs, objects: &mut Vec<Value>) -> Result<String, Failure> {
     let Applied { name, verb, reply, is_adopted } = applied;
     if is_adopted {
-        eprintln!("muster: warning: {name} was not created by apply; fields that the file omits are kept");
+        screen::warn(&format!(
+            "muster: warning: {name} was not created by apply; fields that the file omits are kept"
+        ));
     }
     warnings::print(&reply);
     if !reply.status.is_success() {

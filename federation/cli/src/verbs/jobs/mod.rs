@@ -4,7 +4,6 @@ pub mod apply;
 pub mod cancel;
 pub mod delete;
 pub mod deletion_wait;
-pub mod merge;
 pub mod new;
 pub mod notebook;
 pub mod pipeline;

@@ -88,6 +88,10 @@ impl Kinds {
         Ok(Kinds(read(&core).chain(read(&named)).collect()))
     }
 
+    pub fn all(&self) -> &[ServedKind] {
+        &self.0
+    }
+
     /// Looks up a kind by any of its names.
     pub fn named(&self, word: &str) -> Result<&ServedKind, Failure> {
         let lower = word.to_lowercase();

@@ -4,5 +4,6 @@ pub mod batch;
 pub mod call;
 pub mod hub;
 pub mod kinds;
+pub mod merge;
 pub mod stream;
 pub mod warnings;

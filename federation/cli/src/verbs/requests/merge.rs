@@ -13,11 +13,13 @@ use serde_json::{Map, Value};
 pub const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// Fills in the namespace if the file leaves it to `-n`. Otherwise a previously applied namespace would seem to have
-/// been removed.
+/// been removed. A kind without namespaces gets `None`, and loses the file's, as with kubectl.
 pub fn placed(document: &Value, namespace: Option<&str>) -> Value {
     let mut document = document.clone();
-    if let (Some(namespace), Some(metadata)) = (namespace, document["metadata"].as_object_mut()) {
-        metadata.entry("namespace").or_insert_with(|| namespace.into());
+    let Some(metadata) = document["metadata"].as_object_mut() else { return document };
+    let given = metadata.remove("namespace").filter(|given| !given.is_null());
+    if let Some(namespace) = namespace {
+        metadata.insert("namespace".to_owned(), given.unwrap_or_else(|| namespace.into()));
     }
     document
 }
