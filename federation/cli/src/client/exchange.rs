@@ -25,10 +25,12 @@ use super::replicas::{Choice, PROBE_LIFE, Replica, Replicas};
 use crate::exit::Failure;
 
 const TRIES_MAX: u32 = 4;
-/// No try begins later than this after the first.
+/// A try that fails later than this after the start is the last.
 const REPEAT_WINDOW: Duration = Duration::from_secs(30);
 /// The time for which a failed replica may still answer a write that cannot be repeated. The hub gives up after 10 s.
 const LAST_WORDS: Duration = Duration::from_secs(12);
+/// A stream that has brought data within this time is kept, whatever the probes say.
+const STREAM_SILENCE: Duration = Duration::from_secs(4);
 const ABANDONED: &str = "the replica has stopped answering, or has lost its peers";
 
 /// One request with all its tries.
@@ -64,6 +66,10 @@ enum Outcome {
 /// A body that fails together with its replica.
 struct Watched {
     body: Body,
+    replicas: Arc<Replicas>,
+    replica: Arc<Replica>,
+    last_frame: Instant,
+    /// A task, because probes are shared and must not wait for a slow reader of this body.
     failure: Option<AbortOnDropHandle<()>>,
 }
 
@@ -74,11 +80,18 @@ impl Exchange<'_> {
         let mut tries = 1;
         loop {
             let Choice { replica, is_last_resort } = self.replicas.choose().await;
-            let outcome = self.try_at(&replica).await?;
-            let has_tries = tries < TRIES_MAX && Instant::now() < deadline;
+            // On a congested line, probes fail at random. An abandoned try therefore always has a successor, and the
+            // last try runs to its end.
+            if tries == TRIES_MAX {
+                let outcome = self.send_to(&replica).await?;
+                return self.conclude(&replica, outcome, doubt);
+            }
+            let ended = self.try_at(&replica).await?;
+            let has_time = ended.is_none() || Instant::now() < deadline;
+            let outcome = ended.unwrap_or_else(|| Outcome::Lost(ABANDONED.to_owned()));
             // If no replica was ready, a refusal is final. A lost try may have been abandoned for a new leader.
             let has_hope = !is_last_resort || matches!(outcome, Outcome::Lost(_));
-            if self.replicas.is_pinned() || !has_tries || !has_hope || !self.may_repeat(&outcome) {
+            if self.replicas.is_pinned() || !has_time || !has_hope || !self.may_repeat(&outcome) {
                 return self.conclude(&replica, outcome, doubt);
             }
             // A probe from before the failure must not count.
@@ -119,7 +132,8 @@ impl Exchange<'_> {
         }
     }
 
-    async fn try_at(&self, replica: &Arc<Replica>) -> Result<Outcome, Failure> {
+    /// Returns `None` if the try is abandoned because its replica seems to have failed.
+    async fn try_at(&self, replica: &Arc<Replica>) -> Result<Option<Outcome>, Failure> {
         let abandoned = async {
             Arc::clone(self.replicas).failure_of(Arc::clone(replica)).await;
             if self.effect == Effect::Write {
@@ -128,8 +142,8 @@ impl Exchange<'_> {
         };
         tokio::select! {
             biased;
-            outcome = self.send_to(replica) => outcome,
-            () = abandoned => Ok(Outcome::Lost(ABANDONED.to_owned())),
+            outcome = self.send_to(replica) => outcome.map(Some),
+            () = abandoned => Ok(None),
         }
     }
 
@@ -163,12 +177,15 @@ impl Exchange<'_> {
                 Ok(http::Response::from_parts(head, body.collect().await?.to_bytes()).into())
             }
             Reading::Stream => {
-                // Probes are shared, so they must not wait for a slow reader of this body.
-                let failure = tokio::spawn(Arc::clone(self.replicas).failure_of(Arc::clone(replica)));
-                let failure = Some(AbortOnDropHandle::new(failure));
-                Ok(http::Response::<Body>::from(response)
-                    .map(|body| Body::wrap(Watched { body, failure }))
-                    .into())
+                let (head, body) = http::Response::<Body>::from(response).into_parts();
+                let watched = Watched {
+                    body,
+                    replicas: Arc::clone(self.replicas),
+                    replica: Arc::clone(replica),
+                    last_frame: Instant::now(),
+                    failure: None,
+                };
+                Ok(http::Response::from_parts(head, Body::wrap(watched)).into())
             }
         }
     }
@@ -204,13 +221,20 @@ impl hyper::body::Body for Watched {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
         if let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(context) {
+            self.last_frame = Instant::now();
             return Poll::Ready(frame.map(|frame| frame.map_err(BoxError::from)));
         }
-        if self.failure.as_mut().is_some_and(|failure| Pin::new(failure).poll(context).is_pending()) {
-            return Poll::Pending;
+        let Watched { replicas, replica, last_frame, failure, .. } = &mut *self;
+        loop {
+            let task = failure.get_or_insert_with(|| {
+                AbortOnDropHandle::new(tokio::spawn(Arc::clone(replicas).failure_of(Arc::clone(replica))))
+            });
+            let Poll::Ready(ended) = Pin::new(task).poll(context) else { return Poll::Pending };
+            *failure = None;
+            if ended.is_err() || last_frame.elapsed() >= STREAM_SILENCE {
+                return Poll::Ready(Some(Err(ABANDONED.into())));
+            }
         }
-        self.failure = None;
-        Poll::Ready(Some(Err(ABANDONED.into())))
     }
 }
 
