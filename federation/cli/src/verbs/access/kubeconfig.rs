@@ -1,6 +1,7 @@
 //! `muster kubeconfig`: gets a new certificate for the caller. The key is generated locally and never sent.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use anyhow::Context;
 use base64::Engine;
@@ -12,6 +13,7 @@ use serde_json::{Value, json};
 
 use crate::client::with_replicas;
 use crate::exit::{Exit, Failure};
+use crate::system::now;
 use crate::up::write_by_rename;
 use crate::verbs::print::screen;
 use crate::verbs::requests::hub::HubArgs;
@@ -45,14 +47,37 @@ impl OutArgs {
         match &self.out {
             None => screen::print(&text)?,
             Some(path) => {
-                write_by_rename(path, text.as_bytes(), 0o600)
-                    .map_err(|error| Failure::input(format!("--out {}: {error}", path.display())))?;
+                let unwritable =
+                    |error: io::Error| Failure::input(format!("--out {}: {error}", path.display()));
+                if let Some(copy) = save_other_entries(path).map_err(unwritable)? {
+                    screen::warn(&format!(
+                        "{} had other clusters or users, which are now only in {}; name both files in KUBECONFIG to use them",
+                        path.display(),
+                        copy.display()
+                    ));
+                }
+                write_by_rename(path, text.as_bytes(), 0o600).map_err(unwritable)?;
                 let user = kubeconfig["users"][0]["name"].as_str().unwrap_or("?");
                 screen::print(&format!("kubeconfig of {user} in {}\n", path.display()))?;
             }
         }
         Ok(Exit::Done)
     }
+}
+
+/// Copies a kubeconfig that holds more than one login of Muster, such as `~/.kube/config`. Returns the copy's path.
+fn save_other_entries(path: &Path) -> io::Result<Option<PathBuf>> {
+    if !path.is_file() {
+        return Ok(None);
+    }
+    let Ok(old) = kube::config::Kubeconfig::read_from(path) else { return Ok(None) };
+    if old.auth_infos.len() <= 1 && old.clusters.iter().all(|cluster| cluster.name == "muster") {
+        return Ok(None);
+    }
+    let mut copy = path.as_os_str().to_owned();
+    copy.push(format!(".before-{}", now().0));
+    fs::copy(path, &copy)?;
+    Ok(Some(copy.into()))
 }
 
 impl NewKey {
@@ -114,4 +139,24 @@ pub fn kubeconfig_of(server: &str, namespace: &str, authorities: &str, person: &
             "client-key-data": BASE64_STANDARD.encode(key),
         }}],
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_replaced_kubeconfig_is_kept_if_it_names_another_cluster() {
+        let person = Person { user: "ada", certificate: "", key: "" };
+        let new = kubeconfig_of("https://hub", "default", "", &person);
+        for (cluster, is_kept) in [("muster", false), ("production", true)] {
+            let folder = tempfile::tempdir().unwrap();
+            let path = folder.path().join("config");
+            let old = format!("clusters: [{{name: {cluster}, cluster: {{server: 'https://old'}}}}]");
+            fs::write(&path, &old).unwrap();
+            OutArgs { out: Some(path) }.write(&new).unwrap();
+            let mut files = fs::read_dir(folder.path()).unwrap().flatten();
+            assert_eq!(files.any(|file| fs::read_to_string(file.path()).unwrap() == old), is_kept);
+        }
+    }
 }
