@@ -75,10 +75,13 @@ echo '== The leader freezes under open streams and a gateway'
 muster gateway --name second --kubeconfig dana --metrics-address 127.0.0.1:7482 >gateway.log 2>&1 &
 muster get configmaps --watch --kubeconfig dana >watch.log 2>&1 &
 muster get pods --watch --kubeconfig dana >pods.log 2>&1 &
-muster wait count --kubeconfig dana >wait.log 2>&1 &
+timeout 120 muster wait count --kubeconfig dana >wait.log 2>&1 &
 waiting=$!
-muster logs --follow job/count --kubeconfig dana >count.log &
+timeout 120 muster logs --follow job/count --kubeconfig dana >count.log &
 following=$!
+timeout 120 muster logs --follow job/count --context "muster-$follower" >forwarded.log &
+forwarded=$!
+eventually grep before forwarded.log
 eventually grep before count.log
 eventually grep made-b watch.log
 eventually curl --silent --fail http://127.0.0.1:7482/readyz
@@ -96,6 +99,7 @@ prints '403$' curl --silent --write-out '%{http_code}' -H "Authorization: Bearer
 touch over
 wait "$waiting"
 wait "$following"
-test "$(xargs <count.log)" = 'before after'
+wait "$forwarded"
+test "$(cat count.log forwarded.log | xargs)" = 'before after before after'
 eventually grep later watch.log
 eventually grep 'count.*Completed' pods.log

@@ -397,6 +397,8 @@ fn endpoint(address: &Address) -> Endpoint {
         .tcp_nodelay(true)
         .http2_keep_alive_interval(Duration::from_secs(5))
         .keep_alive_timeout(Duration::from_secs(5))
+        // hyper takes a connection for idle if only one response holds it, as a forwarded log does.
+        .keep_alive_while_idle(true)
         .initial_stream_window_size(8 << 20)
         .initial_connection_window_size(16 << 20)
 }
