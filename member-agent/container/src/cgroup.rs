@@ -1,7 +1,8 @@
 //! Limits on memory, CPU, processes and devices, through a cgroup that the machine has delegated to the agent.
 
-use std::fs::{self, File};
+use std::fs::{self, File, Permissions};
 use std::io::{self, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
@@ -9,6 +10,7 @@ use muster_mutant::mutant;
 use nix::unistd::{AccessFlags, access};
 use serde::{Deserialize, Serialize};
 
+use crate::Container;
 use crate::cdi::DeviceNode;
 use crate::device_filter::DeviceFilter;
 
@@ -32,7 +34,7 @@ pub enum Cgroup {
     },
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limits {
     pub memory_bytes: Option<u64>,
     pub cpu_milli: Option<u64>,
@@ -48,6 +50,17 @@ impl Cgroup {
         let is_unified = Path::new(MOUNT).join("cgroup.controllers").exists();
         let found = if is_unified { delegated_v2(&own) } else { delegated_v1(&own) };
         found.map_err(|error| anyhow::anyhow!("no cgroup is delegated ({error:#}); {ADVICE}"))
+    }
+
+    /// Returns the cgroup of this process, if it may create others below it. Its own restrictions apply to those too.
+    ///
+    /// In version 2 they get no controllers, because systemd could then not start the unit again while pods run.
+    pub fn own_writable() -> Result<Cgroup> {
+        if let Some(Cgroup::V2(folder)) = Cgroup::own() {
+            access(&folder, AccessFlags::W_OK).with_context(|| folder.display().to_string())?;
+            return Ok(Cgroup::V2(folder));
+        }
+        delegated_v1(&fs::read_to_string("/proc/self/cgroup").context("/proc/self/cgroup")?)
     }
 
     /// Returns the cgroup of this process, for reading.
@@ -81,7 +94,11 @@ impl Cgroup {
 
     /// Creates the cgroup. As on Kubernetes, swap does not extend a limit on memory.
     pub fn create(&self, limits: Limits) -> io::Result<()> {
-        self.folders().into_iter().try_for_each(fs::create_dir_all)?;
+        for folder in self.folders() {
+            fs::create_dir_all(folder)?;
+            // The agent's umask must not keep a container's user from reading its limits.
+            fs::set_permissions(folder, Permissions::from_mode(0o755))?;
+        }
         if let Some(bytes) = limits.memory_bytes {
             self.limit_memory(&bytes.to_string())?;
         }
@@ -91,6 +108,23 @@ impl Cgroup {
             Cgroup::V2(folder) => fs::write(folder.join("cpu.max"), format!("{quota} {PERIOD_MICROS}")),
             Cgroup::V1 { cpu, .. } => fs::write(cpu.join("cpu.cfs_quota_us"), quota.to_string()),
         }
+    }
+
+    /// Creates the cgroup again if it is gone.
+    ///
+    /// systemd removes a unit's empty cgroups when the agent restarts. A container's cgroup is empty while the
+    /// init containers run, and between two of its own runs.
+    pub fn restore(&self, limits: Limits, image: Option<&Container>) -> io::Result<()> {
+        if self.folders().into_iter().all(Path::exists) {
+            return Ok(());
+        }
+        self.create(limits)?;
+        if let Some(container) = image {
+            // The agent has already warned if this machine refuses one of these.
+            let _refused = container.processes_max.map(|count| self.limit_processes(count));
+            let _refused = self.limit_devices(&container.devices.device_nodes);
+        }
+        Ok(())
     }
 
     fn limit_memory(&self, bytes: &str) -> io::Result<()> {

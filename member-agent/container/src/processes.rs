@@ -7,6 +7,7 @@ use std::fs;
 
 use muster_mutant::mutant;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use nix::unistd::{AccessFlags, access};
 
 use crate::{Cgroup, Container, UserIds};
 
@@ -17,6 +18,15 @@ const USUAL_PID_MAX: u64 = 32_768;
 const RESERVED_PIDS: u64 = 300;
 /// In older kernels, that file sets the limit of the whole machine.
 const OWN_PID_MAX_SINCE: [u32; 2] = [6, 14];
+
+impl Container {
+    /// Whether only a cgroup can limit its processes on this machine.
+    pub fn needs_pids_controller(&self) -> bool {
+        let can_limit_pod =
+            has_own_pid_max(&kernel_release()) && access(PID_MAX_FILE, AccessFlags::W_OK).is_ok();
+        self.user_ids == UserIds::All && !can_limit_pod
+    }
+}
 
 /// Returns the default limit: a quarter of the processes and threads that this machine can have.
 pub fn usual_processes_max() -> u64 {
@@ -41,9 +51,8 @@ pub(crate) fn limit_pod(container: &Container, cgroup: Option<&Cgroup>) {
     if cgroup.and_then(Cgroup::process_limit_file).is_some() {
         return;
     }
-    let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
-    if has_own_pid_max(&release) {
-        // The agent has already warned of the missing cgroup.
+    if has_own_pid_max(&kernel_release()) {
+        // The agent has already warned if the file is read-only.
         let _read_only = fs::write(PID_MAX_FILE, count.saturating_add(RESERVED_PIDS).to_string());
     }
 }
@@ -54,6 +63,10 @@ fn has_own_pid_max(release: &str) -> bool {
     }
     let version = release.split(['.', '-']).map_while(|part| part.parse::<u32>().ok());
     version.ge(OWN_PID_MAX_SINCE)
+}
+
+fn kernel_release() -> String {
+    fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default()
 }
 
 fn number_in(file: &str) -> Option<u64> {

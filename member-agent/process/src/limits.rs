@@ -41,15 +41,14 @@ impl Enforcement {
     }
 
     /// Looks for the cgroup that a root agent needs to protect the machine from images.
+    ///
+    /// The containers stay in the agent's unit, whose `IPAddressDeny=` or `MemoryMax=` may be meant for them.
     pub(crate) fn with_images(self, has_images: bool) -> Enforcement {
-        if !has_images || !geteuid().is_root() || self.holds() {
+        if !has_images || !geteuid().is_root() || !matches!(self, Enforcement::Off) {
             return self;
         }
-        match Cgroup::delegated() {
-            Ok(parent) => {
-                tracing::info!(below = ?parent.folders(), "containers get cgroups of their own");
-                Enforcement::Protecting(parent)
-            }
+        match Cgroup::own_writable() {
+            Ok(parent) => Enforcement::Protecting(parent),
             Err(error) => {
                 tracing::warn!(%error, "no cgroup limits containers' processes and devices; see docs/reference/containers.md");
                 self
@@ -90,15 +89,17 @@ impl Enforcement {
 }
 
 /// Limits a container's processes and devices. The pod starts even if the machine refuses, as in a system
-/// container, because namespaces and mounts guard both too.
+/// container, because pods ran there before these limits existed.
 fn protect(pod: &PodId, cgroup: &Cgroup, container: &Container) {
     let processes = container.processes_max.map_or(Ok(()), |count| cgroup.limit_processes(count));
     // Other agents may not filter devices, and their user namespaces always limit processes.
     if !geteuid().is_root() {
         return;
     }
-    if let Err(error) = processes {
-        tracing::warn!(%pod, %error, "the cgroup does not limit processes; see docs/reference/containers.md");
+    if let Err(error) = processes
+        && container.needs_pids_controller()
+    {
+        tracing::warn!(%pod, %error, "the pod's processes have no limit; set `limits: true` or uidRange");
     }
     if let Err(error) = cgroup.limit_devices(&container.devices.device_nodes) {
         tracing::warn!(%pod, %error, "the cgroup does not limit devices; see docs/reference/containers.md");

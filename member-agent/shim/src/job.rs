@@ -79,8 +79,7 @@ pub fn spawn(
 ) -> Result<Job, NotStarted> {
     let argv = confidential.and_then(|own| own.argv.as_ref()).unwrap_or(&container.argv);
     let uid = container.user;
-    let door = container.cgroup.as_ref().map(Cgroup::door).transpose();
-    let door = door.map_err(|error| refused(128, format!("enter its cgroup: {error}")))?;
+    let door = cgroup_door(container).map_err(|error| refused(128, format!("enter its cgroup: {error}")))?;
     let memory = container.cgroup.clone().map(|cgroup| {
         let kills = cgroup.oom_kills();
         (cgroup, kills)
@@ -134,6 +133,14 @@ pub fn spawn(
     let pid = i32::try_from(child.id()).expect("Linux pids fit");
     let causes = EndCauses { failure: starter.map(Starter::spawned), memory };
     Ok(Job { pid, streams: streams.keep(&mut child), causes })
+}
+
+fn cgroup_door(container: &ContainerSpec) -> io::Result<Option<CgroupDoor>> {
+    let Some(cgroup) = &container.cgroup else { return Ok(None) };
+    if let Some(limits) = container.cgroup_limits {
+        cgroup.restore(limits, container.image.as_ref())?;
+    }
+    cgroup.door().map(Some)
 }
 
 fn command(

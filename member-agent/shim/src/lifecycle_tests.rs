@@ -29,6 +29,7 @@ fn spec(text: &str) -> ContainerSpec {
         user: None,
         image: None,
         cgroup: None,
+        cgroup_limits: None,
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use muster_container::{Cgroup, Container};
+use muster_container::{Cgroup, Container, Limits};
 use serde::{Deserialize, Serialize};
 
 use crate::deadline::FenceGrant;
@@ -231,6 +231,9 @@ pub struct ContainerSpec {
     /// The cgroup that holds its limits. The agent creates and removes it.
     #[serde(default)]
     pub cgroup: Option<Cgroup>,
+    /// The limits with which the shim restores a removed cgroup. Older agents do not state them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cgroup_limits: Option<Limits>,
 }
 
 /// A container's stdin mode (Kubernetes API, `Container.stdin` and `stdinOnce`).

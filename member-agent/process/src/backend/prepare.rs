@@ -241,6 +241,7 @@ impl ProcessBackend {
         let log = if is_single { LOG_FILE.to_owned() } else { format!("{LOG_FILE}-{}", plan.name) };
         Ok(ContainerSpec {
             cgroup: self.limits.create(pod, &plan.name, plan.limits, plan.image.as_ref())?,
+            cgroup_limits: Some(plan.limits),
             image: plan.image,
             log: PathBuf::from(log),
             name: plan.name,

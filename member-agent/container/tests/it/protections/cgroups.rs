@@ -33,6 +33,25 @@ pub fn a_cgroup_limits_processes() {
 }
 
 #[test]
+fn a_removed_cgroup_comes_back_with_its_limits() {
+    if !is_available() {
+        return;
+    }
+    let (mut pod, cgroup) = pod_below(&Cgroup::delegated().unwrap());
+    pod.container.processes_max = Some(10);
+    cgroup.remove().unwrap();
+    cgroup.restore(Limits { memory_bytes: Some(1 << 30), cpu_milli: None }, Some(&pod.container)).unwrap();
+    assert_eq!(pod.perl(COUNT_FORKS), "9");
+    assert_has(&pod.sh("cd /sys/fs/cgroup; cat memory.max memory/memory.limit_in_bytes"), "1073741824");
+    make_device(&pod.path("other"), 0);
+    pod.container
+        .devices
+        .device_nodes
+        .push(DeviceNode { path: "/dev/other".into(), host_path: Some(pod.path("other")) });
+    assert_has(&pod.sh("cat /dev/other"), "Operation not permitted");
+}
+
+#[test]
 pub fn processes_are_limited_without_a_cgroup() {
     let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap();
     let has_own_pid_max = release.split('.').map_while(|part| part.parse::<u32>().ok()).ge([6, 14]);
@@ -53,7 +72,7 @@ pub fn a_cgroup_refuses_other_devices() {
     if !is_available() {
         return;
     }
-    check_devices(&Cgroup::delegated().unwrap());
+    check_devices(&Cgroup::own_writable().unwrap());
     // A machine with version 1 usually has version 2 here. Its filter of devices needs no controller.
     let unified = Path::new("/sys/fs/cgroup/unified");
     if unified.exists() {
