@@ -6,6 +6,7 @@ use muster_model::mutant;
 use serde_json::Value;
 
 use super::classes::SHARED;
+use super::fields::immutable_differences;
 use super::objects::{Id, Objects, items};
 
 /// The kinds of work and data in each namespace that the files lack, such as `jobs`.
@@ -33,6 +34,14 @@ impl Removals {
                 removals.obstacles.push(format!("{id} is not in the files, but {reason}; {step}"));
             } else {
                 removals.pruned.push(object.clone());
+            }
+        }
+        // A queue that moves to another ClusterQueue is deleted and created again.
+        for (id, queue) in stored.of_kind("LocalQueue") {
+            let is_replaced = wanted.get(id).is_some_and(|new| !immutable_differences(new, queue).is_empty());
+            if is_replaced && let Some(reason) = obstacle(id, queue, wanted, contents) {
+                let step = "wait until they have ended, or give the new queue another name";
+                removals.obstacles.push(format!("{id} must be replaced, but {reason}; {step}"));
             }
         }
         removals

@@ -114,6 +114,16 @@ fn only_unused_settings_are_pruned() {
 }
 
 #[test]
+fn only_an_empty_queue_is_replaced() {
+    for (jobs, target, obstacles) in [(1, "old", 0), (0, "new", 0), (1, "new", 1)] {
+        let stored =
+            hub(&format!("LocalQueue a/b spec: {{clusterQueue: old}}, status: {{pendingWorkloads: {jobs}}}"));
+        let wanted = files(&format!("LocalQueue a/b spec: {{clusterQueue: {target}}}"));
+        assert_eq!(Removals::of(&stored, &wanted, &Contents::new()).obstacles.len(), obstacles);
+    }
+}
+
+#[test]
 fn nobody_prunes_their_own_access() {
     const ACCESS: &str = "ServiceAccount default/ci
         OidcProvider hub issuer: first, usernameClaim: sub, groupsClaim: groups, prefix: 'oidc:'
