@@ -28,7 +28,7 @@ pub const INSTALL_MICROMAMBA: &str = "put micromamba on PATH (https://mamba.read
 /// Each need with its probe, its users and its sources. Debian 12's Go and Node.js are too old.
 #[rustfmt::skip]
 pub static NEEDS: &[Need] = &[
-    need(ROOT, "[ $(id -u) = 0 ] && unshare --net --pid --fork --mount-proc true", &[CLUSTERS, SANDBOXES, MOUNTS])
+    need(ROOT, "[ $(id -u) = 0 ] && unshare --net --pid --fork --mount-proc true", &[CLUSTERS, SANDBOXES, MOUNTS, &[PROTECTIONS]])
         .advice(r#"sudo -E env "PATH=$PATH" cargo xtask test"#),
     need(MICROMAMBA, "has micromamba", &[CONDA_ONLY]).advice(INSTALL_MICROMAMBA),
     need("git", "has git", &[&["tidy", "plant", "check", "scripts", "console", "unit tests::git::"], SESSIONS])
@@ -51,29 +51,33 @@ pub static NEEDS: &[Need] = &[
     // The layout of the console's pages depends on the font.
     need("Chromium", "has chromium && ls -d /usr/share/fonts/*/liberation*", &[BROWSER]).apt("chromium fonts-liberation"),
     need("Prometheus", "has prometheus promtool", &[PROMETHEUS]).apt("prometheus"),
+    need("libfaketime", "ls /usr/lib/*/faketime/libfaketimeMT.so.1", &[&["e2e expiry::"]]).apt("libfaketime"),
     need("BusyBox", "has /bin/busybox", &[BUSYBOX, CLUSTERS]).apt("busybox-static"),
     need("network tools", "has /usr/sbin/ip /usr/sbin/iptables", &[SANDBOXES, CLUSTERS]).apt("iproute2 iptables"),
     need("mkfs.ext4", "has /sbin/mkfs.ext4", &[&["e2e power_loss::"]]).apt("e2fsprogs"),
+    need("Perl", "has /usr/bin/perl", &[&[PROTECTIONS, "mutants"]]).apt("perl-base"),
     need("a registry and sshd", "has docker-registry htpasswd zstd /usr/sbin/sshd", &[&[IMAGES, "training", "features", "slurm"]])
         .apt("docker-registry apache2-utils zstd openssh-server"),
-    need("packaging tools", "has dpkg-shlibdeps systemd-analyze", &[&["e2e package::"]]).apt("dpkg-dev systemd"),
+    need("packaging tools", "has dpkg-shlibdeps systemd-analyze", &[&["e2e package::", "outages"]]).apt("dpkg-dev systemd"),
     // The probes of Ray's Pods use wget.
     need("a container runtime", "has containerd /usr/sbin/runc /usr/lib/cni/bridge wget", &[CLUSTERS])
         .apt("containerd runc containernetworking-plugins wget"),
     // bindfs plays a shared folder that caches attributes.
     need("Slurm", "has sbatch munge bindfs /usr/sbin/slurmctld /usr/sbin/slurmd /usr/sbin/slurmdbd /usr/sbin/mariadbd", &[&["e2e slurm::", "slurm", "features"]])
         .apt("slurm-client munge bindfs slurmctld slurmd slurmdbd mariadb-server"),
+    need("HAProxy", "has /usr/sbin/haproxy", &[&["outages"]]).apt("haproxy"),
     need("debootstrap", "has /usr/sbin/debootstrap", &[&["slurm"]]).apt("debootstrap"),
     need("systemd's containers", "has mmdebstrap systemd-nspawn", &[&["boot"]]).apt("mmdebstrap systemd-container"),
 ];
 
 const IMAGES: &str = "e2e images::";
+const PROTECTIONS: &str = "unit protections::";
 const MANUAL: &str = "e2e manual::documented_commands";
 const BROWSER: &[&str] = &["e2e console_pages::", "bench console-pages", "workbench"];
 /// The stages that run `e2e/kube/build`.
 const INSTALLERS: &[&str] = &["tools", "kubernetes", "add-ons"];
 /// The stages that run shell sessions against a hub, without a cluster.
-const SESSIONS: &[&str] = &["e2e", "mutants", "models", "slurm"];
+const SESSIONS: &[&str] = &["e2e", "mutants", "models", "slurm", "outages"];
 /// The stages on real clusters, and the one that only installs their parts.
 const CLUSTERS: &[&str] = &[
     "kubernetes",
@@ -90,6 +94,10 @@ const CLUSTERS: &[&str] = &[
 /// The tests that have a network of their own.
 const SANDBOXES: &[&str] = &[
     "e2e burst::first_pool::",
+    "e2e configuration::",
+    "e2e replicas::clients::",
+    "e2e upkeep::",
+    "e2e expiry::",
     "e2e checkpoints::the_installed_command",
     "e2e features::a_process_member",
     IMAGES,
@@ -100,12 +108,14 @@ const SANDBOXES: &[&str] = &[
     "e2e partitions::",
     "e2e slurm::",
     "slurm",
+    "outages",
 ];
 /// The tests that mount file systems or switch users.
 const MOUNTS: &[&str] = &[
     "unit fence_sidecar::",
     "unit full_disk::",
     "unit job_files::a_namespaces_own_user",
+    "unit team_images::",
     "unit users::each_namespace",
     "e2e checkpoints::a_full_disk",
     "e2e disk::full::",
@@ -115,6 +125,7 @@ const MOUNTS: &[&str] = &[
 ];
 const BUSYBOX: &[&str] = &[
     "unit conformance::images::",
+    "unit team_images::",
     "e2e checkpoints::the_installed_command",
     "e2e daily::a_stop_reaches",
     "e2e daily::openssh",

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  build --+-- unit --- e2e --+-- cluster --- kube-1* --- bench --- workbench* ... boot*    tests with deadlines
-//!  tools --+-- kubernetes ----+-- kube-2* --- manual* --- training* --- models* --- slurm*
+//!  tools --+-- kubernetes ----+-- kube-2* --- manual* --- training* --- models* --- slurm* --- outages*
 //!          +-- add-ons* ------+
 //!          +-- check, mutants*, sim, ...                           use the time that these leave
 //!
@@ -34,7 +34,7 @@ pub const BUILD: &str = "build";
 /// The stages of `--quick`.
 pub const QUICK: [&str; 3] = ["tidy", BUILD, "unit"];
 /// The stages that only `--full` runs. Suites with large outside programs belong here.
-pub const FULL_ONLY: [&str; 12] = [
+pub const FULL_ONLY: [&str; 13] = [
     "add-ons",
     "kube-1",
     "kube-2",
@@ -42,6 +42,7 @@ pub const FULL_ONLY: [&str; 12] = [
     "training",
     "models",
     "slurm",
+    "outages",
     "workbench",
     "production",
     "features",
@@ -51,7 +52,7 @@ pub const FULL_ONLY: [&str; 12] = [
 
 /// Each stage with those that it follows, its niceness, its budget and its command.
 #[rustfmt::skip]
-pub static STAGES: [Stage; 29] = [
+pub static STAGES: [Stage; 30] = [
     stage("tidy",       &[],                      0,  2, "xtask tidy"),
     stage(BUILD,        &[],                      0, 18, "xtask build"),
     stage("tools",      &[],                      5, 20, TOOLS),
@@ -66,6 +67,7 @@ pub static STAGES: [Stage; 29] = [
     stage("training",   &["manual"],              0, 75, "kube --no-add-ons --clusters 1 -- nextest --profile training"),
     stage("models",     &["training"],            0, 10, "nextest --profile models"),
     stage("slurm",      &["models"],              0, 15, "nextest --profile slurm"),
+    stage("outages",    &["slurm"],               0,  6, "nextest --profile outages"),
     stage("workbench",  &["bench", "add-ons"],    0, 25, "kube --no-add-ons --clusters 1 -- nextest --profile workbench"),
     stage("production", &["workbench"],           0, 15, "kube --no-add-ons -- nextest --profile production"),
     stage("features",   &["production"],          0, 15, "kube --no-add-ons --clusters 1 -- nextest --profile features"),

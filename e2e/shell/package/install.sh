@@ -27,7 +27,9 @@ done
 mount -t proc proc fs/proc
 install "$here/systemctl" "$here/inside.sh" fs/bin
 sed -n -e 's/^$ export /export /p' -e '/^cat > job.yaml/,/^muster logs/p' "$CHECKOUT/README.md" > fs/srv/readme.sh
-sed -n '/^```sh/,/^```$/{/^```/!p}' "$CHECKOUT/docs/operate/packages.md" > fs/srv/units.sh
+# This hub has one replica and no shared address.
+sed -n '/^<!-- tested by: e2e.shell.package/,/^```$/{/^```\|^<!--/!p}' "$CHECKOUT/docs/operate/packages.md" |
+    sed -e 's/hub.example.com/localhost/g' -e 's/10.0.0.1/127.0.0.1/g' > fs/srv/units.sh
 env -i HOME=/srv PATH=/usr/bin:/bin "$(type -P chroot)" fs inside.sh
 
 # The archive has the same units, and systemd accepts each of their lines.

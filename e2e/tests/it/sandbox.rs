@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use muster_e2e::local::muster_exe;
 use muster_e2e::tools::in_ci;
@@ -41,6 +42,16 @@ pub fn run(script: &str, programs: &[(&str, &Path)]) -> Result<(), String> {
 
 /// Like `run`, in the given network.
 pub fn run_in(network: Network, script: &str, programs: &[(&str, &Path)]) -> Result<(), String> {
+    run_within(Duration::from_secs(600), network, script, programs)
+}
+
+/// Like `run_in`, with another time after which the script is killed.
+pub fn run_within(
+    limit: Duration,
+    network: Network,
+    script: &str,
+    programs: &[(&str, &Path)],
+) -> Result<(), String> {
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path();
     std::fs::create_dir(home.join("bin")).unwrap();
@@ -50,7 +61,7 @@ pub fn run_in(network: Network, script: &str, programs: &[(&str, &Path)]) -> Res
     std::fs::write(home.join("script"), format!("exec 2>&1\nset -eo pipefail\nip link set lo up\n{script}"))
         .unwrap();
     let mut bash = Command::new("timeout");
-    bash.args(["--signal=KILL", "600", "unshare"]).args(NAMESPACES);
+    bash.args(["--signal=KILL", &limit.as_secs().to_string(), "unshare"]).args(NAMESPACES);
     bash.args((network == Network::Own).then_some("--net")).args(["bash", "script"]);
     bash.current_dir(home).stdin(Stdio::null()).env_clear().env("HOME", home).env("CHECKOUT", checkout());
     bash.env("PATH", format!("{}/bin:{}:/usr/sbin:/sbin", home.display(), std::env::var("PATH").unwrap()));
