@@ -277,9 +277,10 @@ async fn a_new_leader_goes_on_at_the_cursor(shell: &Terminal, receiver: &Receive
 async fn idle_jobs_budgets_and_game_days_are_told(shell: &Terminal, receiver: &Receiver) {
     let rule = json!({"window": "2s", "startupGrace": "0s"});
     apply(shell, "vision", &own_kind("IdlePolicy", "all", &rule)).await;
-    apply(shell, "vision", &own_kind("Budget", "month", &json!({"monthlyLimit": "0.001"}))).await;
     apply(shell, "vision", &simulated_job("asleep", "0")).await;
     assert_eq!(receiver.wait_for("team", "IdleWarning").await.json()["object"]["name"], "asleep");
+    // The earlier jobs have used this Budget up, so it would have kept that job from starting.
+    apply(shell, "vision", &own_kind("Budget", "month", &json!({"monthlyLimit": "0.001"}))).await;
     shell.ok("admin", "muster cancel asleep -n vision", "").await;
     assert_eq!(receiver.wait_for("team", "BudgetExhausted").await.json()["type"], "Budget");
 
