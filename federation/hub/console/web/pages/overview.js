@@ -96,7 +96,8 @@ function Members() {
 
 /** @param {api.Attention[]} findings */
 function attention(findings) {
-  const items = findings.map((finding) => html`<li>
+  // Without keys, a new finding would turn the focused link into that of another object.
+  const items = findings.map((finding) => html`<li key=${JSON.stringify([finding.reason, finding.object])}>
     <div>
       <strong><${State} state=${words(finding.severity)}>${words(finding.reason)}<//></strong>
       <span>${finding.object && objectLink(finding.object)}</span>
