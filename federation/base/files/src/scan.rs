@@ -1,5 +1,6 @@
 //! Lists a folder without reading its files, and refuses one that is too large before anything is sent.
 
+mod attach;
 mod git_config;
 mod git_index;
 mod ignores;
@@ -69,7 +70,7 @@ pub(crate) type Environment<'a> = &'a dyn Fn(&str) -> Option<OsString>;
 pub(crate) struct Found {
     pub entry: Entry,
     pub inode: (u64, u64),
-    /// The real path, if a followed link leads to it.
+    /// The real path, if a followed link leads to it or its folder is attached.
     pub linked: Option<PathBuf>,
 }
 

@@ -1,5 +1,6 @@
 //! Trees from a folder to a store and back, with bad input and interruptions.
 
+mod attach;
 mod buckets;
 mod client;
 mod compose;

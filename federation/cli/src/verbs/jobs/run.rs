@@ -85,7 +85,7 @@ pub struct RunArgs {
     #[arg(long, conflicts_with = "dry_run")]
     plan: bool,
     /// Print the manifest without contacting the hub
-    #[arg(long, conflicts_with = "stdin")]
+    #[arg(long, conflicts_with_all = ["stdin", "attach"])]
     dry_run: bool,
     /// Format of the manifest [default: yaml]
     #[arg(short = 'o', long, value_enum, requires = "dry_run")]

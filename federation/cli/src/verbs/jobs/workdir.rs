@@ -29,6 +29,8 @@ pub struct Names<'a> {
     pub needed: &'a [&'a str],
     /// Files whose values go into a Secret, and so must not reach the store.
     pub secret: &'a [PathBuf],
+    /// Folders that are sent along, each as `.muster/NAME`.
+    pub attached: &'a [PathBuf],
 }
 
 /// Accepts packs without storing them.
@@ -61,7 +63,7 @@ pub async fn send(api: &Api, object: &mut Value, base: &Path, names: &Names<'_>)
     }
     let Some(annotation) = local_path(object) else { return Ok(()) };
     let folder = folder_of(annotation, base);
-    let mut scan = scan(&folder).map_err(|failure| about(failure, &folder))?;
+    let mut scan = scan(&folder, names.attached).map_err(|failure| about(failure, &folder))?;
     for file in names.secret {
         scan.ignore(file);
     }
@@ -80,7 +82,7 @@ pub async fn send(api: &Api, object: &mut Value, base: &Path, names: &Names<'_>)
 pub async fn hash(object: &mut Value, base: &Path) -> Result<(), Failure> {
     let Some(annotation) = local_path(object) else { return Ok(()) };
     let folder = folder_of(annotation, base);
-    let scan = scan(&folder).map_err(|failure| about(failure, &folder))?;
+    let scan = scan(&folder, &[]).map_err(|failure| about(failure, &folder))?;
     *annotation = digest_of(scan).await.map_err(|failure| about(failure, &folder))?.into();
     Ok(())
 }
@@ -136,14 +138,15 @@ fn about(failure: Failure, folder: &Path) -> Failure {
     failure.about(&format!("working folder {}", harmless(&folder.to_string_lossy())))
 }
 
-fn scan(folder: &Path) -> Result<Scan, Failure> {
+fn scan(folder: &Path, attached: &[PathBuf]) -> Result<Scan, Failure> {
     if folder.is_file() {
         return Err(Failure::input("this is a file; name the folder that contains it"));
     }
-    let scan = Scan::of(folder, Rules::WORKDIR)?;
+    let mut scan = Scan::of(folder, Rules::WORKDIR)?;
     for entry in scan.entries().filter(|entry| IGNORE_FILES.iter().any(|name| entry.name.ends_with(name))) {
         check_ignore_file(&folder.join(&entry.name))?;
     }
+    scan.attach(attached, Rules::WORKDIR).map_err(|error| Failure::from(error).about("--attach"))?;
     for warning in &scan.warnings {
         warn(&format!("muster: warning: {warning}"));
     }
@@ -271,7 +274,7 @@ mod tests {
                 let folder = tempfile::tempdir().unwrap();
                 std::fs::write(folder.path().join(name), bytes).unwrap();
                 std::fs::write(folder.path().join("a.key"), "").unwrap();
-                match scan(folder.path()) {
+                match scan(folder.path(), &[]) {
                     Ok(scan) => {
                         assert!(is_obeyed && stays_behind("./a.key", folder.path(), &scan), "{bytes:?}");
                         assert!(!stays_behind(name, folder.path(), &scan));

@@ -1,7 +1,7 @@
 //! Builds the Job that the flags of `muster run` describe.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args, value_parser};
 use muster_kubeapi::manifests::surroundings;
@@ -34,6 +34,9 @@ pub struct JobArgs {
     name: Option<String>,
     #[command(flatten)]
     pub pod: PodArgs,
+    /// Add this folder to the working folder as .muster/NAME, whatever ignore files say; may be repeated
+    #[arg(long, value_name = "DIR", requires = "workdir", help_heading = FILES)]
+    pub attach: Vec<PathBuf>,
     #[command(flatten)]
     after: AfterArgs,
     /// Run a gang of N pods, with the variables of torchrun; 4..8 takes as many as fit at each start
@@ -141,6 +144,7 @@ impl JobArgs {
         JobArgs {
             name: Some(name),
             pod,
+            attach: Vec::new(),
             after: AfterArgs::default(),
             nodes: None,
             array: None,

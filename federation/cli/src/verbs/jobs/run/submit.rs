@@ -45,7 +45,11 @@ impl JobArgs {
             files::require_kept_files(api, "the patterns of --keep").await?;
         }
         self.pod.secrets.check(api).await?;
-        let names = workdir::Names { needed: &self.possible_paths(), secret: &self.pod.secrets.env_file };
+        let names = workdir::Names {
+            needed: &self.possible_paths(),
+            secret: &self.pod.secrets.env_file,
+            attached: &self.attach,
+        };
         workdir::send(api, manifest, Path::new(""), &names).await
     }
 }
