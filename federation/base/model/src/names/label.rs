@@ -42,6 +42,8 @@ pub const TEMPLATE: &str = "muster.sh/template";
 
 /// Marks the Jobs of `muster notebook`.
 pub const NOTEBOOK: &str = "muster.sh/notebook";
+/// The id that all Jobs of one `muster.Executor` share.
+pub const EXECUTOR: &str = "muster.sh/executor";
 /// The name that all Jobs of one fetch from Hugging Face share.
 pub const FETCH_NAME: &str = "muster.sh/fetch-name";
 /// Marks the jobs of the demonstration.
