@@ -16,14 +16,15 @@ use anyhow::Context;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use clap::Args;
-use muster_controller::address::Address;
+use muster_api::address::Address;
 use rustls_pki_types::ServerName;
 use serde_json::{Value, json};
 
 use self::gateway::{Gateway, GatewayArgs};
 use crate::client::with_replicas;
 use crate::exit::{Exit, Failure};
-use crate::up::{Identity, keep, lock, private_dir, state_dir, write_by_rename};
+use crate::private_files::{keep, lock, private_dir, write_by_rename};
+use crate::up::{Identity, state_dir};
 use crate::verbs::access::kubeconfig::{Person, kubeconfig_of};
 use crate::verbs::print::output::to_yaml;
 use crate::verbs::print::screen::{print, warn};

@@ -2,36 +2,41 @@
 //!
 //! A library only so that tests and benchmarks can use the client.
 
+// Shared modules have items that only the left-out commands use. The full build finds code that is really dead.
+#![cfg_attr(not(server), allow(dead_code, unused_imports))]
+
+#[cfg(server)]
 mod agent;
 pub mod client;
+#[cfg(server)]
 mod controller;
 pub mod exit;
+#[cfg(server)]
 mod guard;
 mod help;
+#[cfg(server)]
 mod install;
+#[cfg(server)]
 mod installation;
+mod left_out;
 mod logging;
 mod manual;
+#[cfg(server)]
 mod notices;
 mod parent;
+mod private_files;
+mod runtime;
+#[cfg(server)]
+mod server;
 mod system;
+#[cfg(server)]
 mod up;
 mod verbs;
 
 use std::process::ExitCode;
-use std::time::Duration;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use muster_model::level::FEATURE_LEVEL;
-use nix::sys::resource::{Resource, getrlimit, setrlimit};
-
-use crate::exit::Exit;
-
-/// The soft limit on open files that the executable asks for.
-const OPEN_FILES: u64 = 65_536;
-/// How long a replica's blocking thread waits for more work. Idle threads take tasks in turn, so with Tokio's 10 s a
-/// trickle of reads keeps all threads of a burst alive, and the allocator holds a few MiB for each.
-const IDLE_THREAD_TIME: Duration = Duration::from_millis(200);
 
 /// One queue for all your GPU clusters.
 #[derive(Parser)]
@@ -43,30 +48,9 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Run a real hub and members on this machine, simulating only the GPUs you do not have
-    Up(up::UpArgs),
-    /// Run one replica of the hub
-    Controller(controller::ControllerArgs),
-    /// Print the manifests of a hub in a Kubernetes cluster, for `kubectl apply -f -`
-    Install(install::InstallArgs),
-    /// Run the agent of one member cluster
-    Agent(Box<agent::AgentCommand>),
-    /// Supervise one pod (started by the agent)
-    #[command(hide = true)]
-    Shim(agent::ShimArgs),
-    /// Enforce the fence deadline of one Pod (started by the agent, in that Pod)
-    #[command(hide = true)]
-    Fence(agent::FenceArgs),
-    /// Move the files of one Pod (started by the agent, in that Pod)
-    #[command(hide = true)]
-    PodFiles {
-        /// Arguments that only the agent's version defines
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        args: Vec<String>,
-    },
-    /// Keep an agent or a replica paused during a fault (started by that process)
-    #[command(hide = true)]
-    Guard(guard::GuardArgs),
+    #[cfg(server)]
+    #[command(flatten)]
+    Server(Box<server::ServerCommand>),
     /// Write the man pages to a folder
     #[command(hide = true)]
     Man(manual::ManArgs),
@@ -76,77 +60,38 @@ enum Command {
 
 /// Describes all subcommands and flags.
 pub fn command_line() -> clap::Command {
-    help::with_groups(Cli::command())
+    let mut muster = Cli::command();
+    if !cfg!(server) {
+        muster = left_out::with_placeholders(muster);
+    }
+    help::with_groups(muster)
 }
 
 /// Entry point of the executable, which was built from this git commit.
 pub fn main(commit: Option<&'static str>) -> ExitCode {
-    if let Some(commit) = commit {
-        muster_controller::set_commit(commit);
-    }
     let matches =
         command_line().version(version(commit)).try_get_matches().unwrap_or_else(|error| exit::usage(&error));
+    if !cfg!(server)
+        && let Some(refusal) = left_out::refusal(&matches)
+    {
+        return exit::report(&refusal.into());
+    }
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| exit::usage(&error));
     for warning in verbs::input::unused_flags::warnings(&matches) {
         verbs::print::screen::warn(&warning);
     }
-    let command = match cli.command {
-        // These commands run once per pod, so they start without an async runtime or TLS.
-        Command::Shim(args) => return agent::shim(&args),
-        Command::Fence(args) => return agent::fence(args),
-        Command::PodFiles { args } => {
-            let done = muster_backend_kubernetes::run_files_helper(&args);
-            return done.unwrap_or_else(|error| exit::report(&error));
-        }
-        command => command,
+    let done = match cli.command {
+        #[cfg(server)]
+        Command::Server(command) => server::run(*command, commit),
+        Command::Man(args) => manual::run(&args, command_line()).map(exit::Exit::code),
+        Command::Client(verb) => runtime::block_on(verbs::run(*verb)),
     };
-    if matches!(command, Command::Agent(_)) {
-        // Disable huge pages until the member's backend is known.
-        muster_member_agent::huge_pages(false);
-    }
-    rustls::crypto::aws_lc_rs::default_provider()
-        .install_default()
-        .expect("the first provider of this process");
-    match run(command) {
-        Ok(code) => code,
-        Err(error) => exit::report(&error),
-    }
+    done.unwrap_or_else(|error| exit::report(&error))
 }
 
 /// Returns the text of `--version`. It is leaked, because clap takes only static texts.
 fn version(commit: Option<&str>) -> &'static str {
     let commit = commit.unwrap_or("unknown");
-    format!("{} (commit {commit}, feature level {FEATURE_LEVEL})", env!("CARGO_PKG_VERSION")).leak()
-}
-
-/// The usual soft limit of 1,024 would be reached before any limit on connections or logs.
-fn allow_more_open_files() -> nix::Result<()> {
-    let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
-    setrlimit(Resource::RLIMIT_NOFILE, soft.max(OPEN_FILES).min(hard), hard)
-}
-
-fn run(command: Command) -> anyhow::Result<ExitCode> {
-    // A sandbox may forbid it, and most commands need few files.
-    let _ = allow_more_open_files();
-    let mut builder = tokio::runtime::Builder::new_multi_thread();
-    if matches!(command, Command::Controller(_)) {
-        builder.thread_keep_alive(IDLE_THREAD_TIME);
-    }
-    let runtime = builder.enable_all().build()?;
-    let done = runtime.block_on(async {
-        match command {
-            Command::Up(args) => up::run(args).await,
-            Command::Controller(args) => controller::run(args).await,
-            Command::Install(args) => install::run(&args),
-            Command::Agent(args) => agent::run(*args).await,
-            Command::Shim(_) | Command::Fence(_) | Command::PodFiles { .. } => {
-                unreachable!("handled before the runtime was made")
-            }
-            Command::Guard(args) => guard::run(args).await,
-            Command::Man(args) => manual::run(&args, command_line()),
-            Command::Client(verb) => verbs::run(*verb).await,
-        }
-    });
-    runtime.shutdown_timeout(std::time::Duration::from_millis(200));
-    done.map(Exit::code)
+    let scope = if cfg!(server) { "" } else { ", client only" };
+    format!("{} (commit {commit}, feature level {FEATURE_LEVEL}{scope})", env!("CARGO_PKG_VERSION")).leak()
 }

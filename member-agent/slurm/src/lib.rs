@@ -33,5 +33,4 @@ mod waits;
 pub use backend::SlurmBackend;
 pub use node::run_on_node;
 pub use records::GpuSample;
-pub use request::EarlySignal;
 pub use settings::{Charge, SlurmSettings};

@@ -18,9 +18,10 @@ use std::path::{Path, PathBuf};
 
 use muster_backend::{ContainerStatus, ExitRecord, PodId, StopReason};
 use muster_model::mutant;
+use muster_pod::EarlySignal;
 use serde::{Deserialize, Serialize};
 
-use crate::request::{EarlySignal, Needs};
+use crate::request::Needs;
 use crate::shared_disk;
 
 pub(crate) const ALLOCATION_FILE: &str = "allocation.json";

@@ -9,7 +9,7 @@ use std::str::FromStr;
 use muster_backend::{BackendError, PodSpec, RefusalReason, WholeAttempt};
 use muster_backend_process::memory_limit;
 use muster_model::{BatchOptions, DurationMs, annotation};
-use nix::sys::signal::Signal;
+use muster_pod::EarlySignal;
 use serde::{Deserialize, Serialize};
 
 use self::batch::Batch;
@@ -19,8 +19,6 @@ use crate::lane::Lane;
 const SPARE_MS: u64 = 30_000;
 /// The shortest allocation that is worth a start.
 const USEFUL_MS: u64 = 600_000;
-/// Slurm's default for `--signal`.
-const USUAL_LEAD_SECONDS: u32 = 60;
 
 /// The size of an allocation, apart from its number of pods. Amounts are per pod, and 0 leaves one to the site.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,32 +38,6 @@ pub(crate) struct Needs {
     pub(crate) tasks_per_node: Option<u64>,
     /// A batch script's own options. Slurm gets them in place of the amounts, which then are only the hub's count.
     pub(crate) batch: Option<Batch>,
-}
-
-/// The signal by which a program wants to hear of an interruption, some time before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct EarlySignal {
-    pub(crate) number: i32,
-    pub(crate) lead_seconds: u32,
-}
-
-impl FromStr for EarlySignal {
-    type Err = &'static str;
-
-    /// Reads Slurm's `[B:]SIGNAL[@SECONDS]`.
-    fn from_str(text: &str) -> Result<EarlySignal, &'static str> {
-        const SHAPE: &str = "write a signal and the seconds before the time limit, such as USR1@120";
-        let text = text.rsplit(':').next().unwrap_or_default().to_ascii_uppercase();
-        let (name, lead_seconds) = match text.split_once('@') {
-            Some((name, lead)) => (name, lead.parse().map_err(|_| SHAPE)?),
-            None => (text.as_str(), USUAL_LEAD_SECONDS),
-        };
-        let signal = match name.parse::<i32>() {
-            Ok(number) => Signal::try_from(number),
-            Err(_) => format!("SIG{}", name.trim_start_matches("SIG")).parse(),
-        };
-        Ok(EarlySignal { number: signal.map_err(|_| SHAPE)? as i32, lead_seconds })
-    }
 }
 
 /// Reads an annotation of a pod's template.

@@ -9,7 +9,7 @@ const VERBS: &str = "federation/cli/src/verbs/";
 /// The verbs that run a part of a hub or an agent in their own process: on a replica's folder or backup, as the trial
 /// of a Terraform module, or as the examination of a machine. All others are clients.
 const LOCAL_VERBS: [&str; 5] =
-    ["operate/", "access/user.rs", "access/secrets.rs", "fleet/burst/", "fleet/doctor.rs"];
+    ["operate/", "access/user/recover.rs", "access/secrets.rs", "fleet/burst/", "fleet/doctor.rs"];
 
 pub fn check(tree: &Tree) -> Vec<Problem> {
     let mut problems = Vec::new();

@@ -15,6 +15,7 @@
 //! Doc comments become the descriptions in the OpenAPI document. This package does no I/O, and knows no other part of Muster.
 
 pub mod actions;
+pub mod address;
 pub mod audit;
 pub mod batch;
 pub mod burst;

@@ -20,11 +20,9 @@ use tokio::time::Instant;
 use self::service::Service;
 use crate::exit::{Exit, Failure};
 use crate::up::MemberEntry;
-use crate::verbs::print::screen;
+use crate::verbs::print::screen::{self, ANSWER};
 use crate::verbs::typed_yaml;
 
-/// Begins the line with the answer, because a host's login scripts may print too.
-pub const ANSWER: &str = "muster-answer ";
 const ENTRY_FILE: &str = "entry.json";
 const JOIN_FILE: &str = "agent.env";
 const CONTACT_FILE: &str = "contact";

@@ -20,9 +20,9 @@ use tokio::process::{Child, Command};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::files::write_by_rename;
 use super::layout::Layout;
 use super::state_file::{ProcessEntry, Role, StateFile};
+use crate::private_files::write_by_rename;
 use crate::verbs::print::screen::warn;
 
 /// Initial delay between repeated restarts.

@@ -21,11 +21,11 @@ use muster_files::{Rules, Scan};
 use serde_json::{Value, json};
 
 use self::script::{Job, Script, Team, Transfer};
-use super::files::{private_dir, write_by_rename};
 use super::layout::Layout;
 use super::{defaults, settle};
 use crate::client::{Api, Target};
 use crate::exit::Failure;
+use crate::private_files::{private_dir, write_by_rename};
 use crate::verbs::data::files;
 use crate::verbs::{documents, typed_yaml};
 

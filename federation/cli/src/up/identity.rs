@@ -18,8 +18,8 @@ use muster_controller::secrets::{Vault, add_key};
 use muster_model::TimeMs;
 use parking_lot::Mutex;
 
-use super::files::{private_dir, write_by_rename};
 use crate::exit::Failure;
+use crate::private_files::{private_dir, write_by_rename};
 
 const COPY: &str = "authority.sealed";
 

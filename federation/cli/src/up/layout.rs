@@ -12,7 +12,6 @@ use muster_controller::HistoryConfig;
 use muster_controller::config::{ControllerConfig, ReplicaConfig, StoreConfig, TerraformConfig};
 use serde_json::{Value, json};
 
-use super::files::{keep, lock, private_dir, write_by_rename};
 use super::front::Front;
 use super::identity::Identity;
 use super::members::MemberEntry;
@@ -20,6 +19,7 @@ use super::ports::Ports;
 use super::slots::{Slots, controller_name, folder_of};
 use crate::client::{Target, with_replicas};
 use crate::exit::Failure;
+use crate::private_files::{keep, lock, private_dir, write_by_rename};
 
 /// The prepared state folder of a federation.
 pub struct Layout {

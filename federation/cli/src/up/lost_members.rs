@@ -10,10 +10,10 @@ use std::time::Duration;
 use muster_controller::backup::Backup;
 use muster_model::{Kind, kinds};
 
-use super::files::private_dir;
 use super::layout::Layout;
 use super::settle;
 use crate::client::Api;
+use crate::private_files::private_dir;
 use crate::verbs::print::screen::warn;
 
 const LOOK: Duration = Duration::from_secs(1);

@@ -17,7 +17,6 @@ mod children;
 mod contexts;
 mod defaults;
 mod demo;
-mod files;
 mod front;
 mod identity;
 mod layout;
@@ -46,7 +45,6 @@ use crate::exit::{Exit, Failure};
 use crate::verbs::print::screen::{say, warn};
 
 pub use defaults::PRICES as DEFAULT_PRICES;
-pub use files::{keep, lock, private_dir, write_by_rename};
 pub use identity::Identity;
 pub use members::{MemberEntry, read_members};
 pub use restore::restore;

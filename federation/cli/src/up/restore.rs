@@ -7,9 +7,9 @@ use std::path::Path;
 use anyhow::Context;
 use muster_controller::backup::{Backup, RestoreTarget};
 
-use super::files::{lock, private_dir, write_by_rename};
 use super::slots::controller_name;
 use crate::exit::Failure;
+use crate::private_files::{lock, private_dir, write_by_rename};
 
 /// Creates all replica folders atomically, because a start with only some of them would bootstrap an empty hub.
 pub fn restore(

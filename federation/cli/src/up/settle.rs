@@ -10,10 +10,10 @@ use muster_api::routes;
 use muster_api::users::IssueRequest;
 use serde_json::Value;
 
-use super::files::write_by_rename;
 use super::layout::Layout;
 use super::{defaults, front};
 use crate::client::Api;
+use crate::private_files::write_by_rename;
 use crate::verbs::documents;
 
 /// Poll interval during startup.

@@ -7,14 +7,13 @@ use super::access::{auth, team, user};
 use super::completion;
 use super::configuration::export;
 use super::data::{checkpoint, dataset, gateway, model, serve, services, store};
-use super::fleet::replay::{simulate, whatif};
-use super::fleet::{
-    burst, chaos, cluster, cost, doctor, gameday, idle, import, lost, node, prices, status, top,
-};
+use super::fleet::replay::whatif;
+use super::fleet::{burst, chaos, cluster, cost, gameday, idle, lost, node, prices, status, top};
 use super::follow::{console, curves, describe, events, exec, get, logs, queue, ssh, wait, why};
-use super::jobs::run::{outputs, retry, sbatch};
+use super::jobs::run::outputs::command as outputs;
+use super::jobs::run::{retry, sbatch};
 use super::jobs::{apply, cancel, delete, new, notebook, pipeline, plan};
-use super::operate::{backup, inspect, replicas, restore, upgrade};
+use super::operate::{replicas, upgrade};
 use crate::exit::Exit;
 
 /// Subcommands for clients of a hub.
@@ -68,18 +67,12 @@ pub enum Verb {
     /// Replay the hub's past jobs with other clusters, prices or queues
     #[command(name = "whatif")]
     WhatIf(whatif::WhatIfArgs),
-    /// Replay a job history on a described fleet, without a hub
-    Simulate(simulate::SimulateArgs),
-    /// Print another system's configuration as objects for the hub
-    Import(import::ImportArgs),
     /// Show members or jobs: GPUs, their use, and cost per hour
     Top(top::TopArgs),
     /// List idle jobs and what their reclaim would save; postpone it, or resume a job
     Idle(idle::IdleArgs),
     /// Show the faults of Nodes; quarantine or release one
     Node(node::NodeArgs),
-    /// Check a member's GPUs, driver and runtime with a small job, and print a report
-    Doctor(doctor::DoctorArgs),
     /// Serve a language model from Hugging Face or the registry, under OpenAI's API
     Serve(Box<serve::ServeArgs>),
     /// List Services with their serving replicas, traffic and cost
@@ -108,12 +101,6 @@ pub enum Verb {
     Upgrade(upgrade::UpgradeArgs),
     /// Print the hub's configuration as manifests, without status and Secrets
     Export(super::requests::hub::HubArgs),
-    /// Save the hub's whole state to a file, while it runs
-    Backup(backup::BackupArgs),
-    /// Make a new hub from a backup
-    Restore(restore::RestoreArgs),
-    /// Read the folder of a hub replica that is down, or a backup
-    Inspect(inspect::InspectArgs),
     /// Show hub, members and queue on one screen
     Status(status::StatusArgs),
     /// Open the web console
@@ -152,7 +139,7 @@ pub async fn run(verb: Verb) -> anyhow::Result<Exit> {
         Verb::Retry(args) => Box::pin(retry::run(args)).await,
         Verb::Outputs(args) => Box::pin(outputs::run(args)).await,
         Verb::New(args) => new::run(args).await,
-        Verb::Wait(args) => wait::run(args).await,
+        Verb::Wait(args) => Box::pin(wait::run(args)).await,
         Verb::Get(args) => get::run(args).await,
         Verb::Describe(args) => describe::run(args).await,
         Verb::Logs(args) => logs::run(args).await,
@@ -167,11 +154,8 @@ pub async fn run(verb: Verb) -> anyhow::Result<Exit> {
         Verb::Why(args) => why::run(args).await,
         Verb::Queue(args) => queue::run(args).await,
         Verb::WhatIf(args) => Box::pin(whatif::run(args)).await,
-        Verb::Simulate(args) => simulate::run(&args),
-        Verb::Import(args) => import::run(args).await,
         Verb::Top(args) => Box::pin(top::run(args)).await,
         Verb::Node(args) => Box::pin(node::run(args)).await,
-        Verb::Doctor(args) => Box::pin(doctor::run(args)).await,
         Verb::Idle(args) => Box::pin(idle::run(args)).await,
         Verb::Serve(args) => Box::pin(serve::run(*args)).await,
         Verb::Services(args) => Box::pin(services::run(args)).await,
@@ -190,9 +174,6 @@ pub async fn run(verb: Verb) -> anyhow::Result<Exit> {
         Verb::Replicas(args) => replicas::run(args).await,
         Verb::Upgrade(args) => upgrade::run(args).await,
         Verb::Export(hub) => Box::pin(export::run(hub)).await,
-        Verb::Backup(args) => backup::run(args).await,
-        Verb::Restore(args) => Box::pin(restore::run(&args)).await,
-        Verb::Inspect(args) => inspect::run(args).await,
         Verb::Status(args) => status::run(args).await,
         Verb::Cluster(args) => cluster::run(args).await,
         Verb::Burst(args) => burst::run(args).await,

@@ -10,8 +10,10 @@
 
 mod change;
 mod read;
+mod signal;
 #[cfg(test)]
 mod tests;
 
 pub use change::{TemplateMut, push};
 pub use read::{Container, DEFAULT_GRACE_SECONDS, Template};
+pub use signal::EarlySignal;

@@ -42,7 +42,7 @@ mod upkeep;
 pub use chaos::guard_replica;
 pub use clock::now;
 pub use commit::set_commit;
-pub use config::{StartError, address};
+pub use config::StartError;
 pub use history::{HistoryConfig, StreamConfig};
 pub use hub::{Archive, Hub, HubError, watch_cache};
 pub use identity::peer::{Peer, PeerError, UserCertificate};

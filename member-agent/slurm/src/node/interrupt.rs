@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use muster_backend::StopReason;
+use muster_pod::EarlySignal;
 use muster_shim::client;
 use muster_shim::file_tree::blocking;
 use muster_shim::protocol::Request;
@@ -14,7 +15,6 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::records::Interruption;
-use crate::request::EarlySignal;
 
 /// The time between the pod's SIGKILL and the time limit, in which its end is recorded.
 const MARGIN: Duration = Duration::from_secs(10);

@@ -92,7 +92,7 @@ impl Selection {
             copy_file(folder, entry, path).await?;
         }
         let folder = File::open(target).map_err(Error::at(target))?;
-        blocking(move || nix::unistd::syncfs(folder)).await.map_err(|errno| Error::at(target)(errno.into()))
+        blocking(move || sync_file_system(&folder)).await.map_err(Error::at(target))
     }
 
     async fn send(&self, runs: &[(usize, Run)], upload: &Upload) -> Result<Vec<Pack>, Error> {
@@ -122,6 +122,17 @@ async fn copy_file(folder: &dyn Folder, entry: &Entry, path: PathBuf) -> Result<
         file = blocking(move || file.write_all(&part).map(|()| file)).await.map_err(Error::at(&path))?;
     }
     finish_file(&file, entry).map_err(Error::at(&path))
+}
+
+#[cfg(target_os = "linux")]
+fn sync_file_system(folder: &File) -> io::Result<()> {
+    Ok(nix::unistd::syncfs(folder)?)
+}
+
+/// Only Linux has this call. Only agents need it, and they run nowhere else.
+#[cfg(not(target_os = "linux"))]
+fn sync_file_system(_: &File) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
 }
 
 fn finish_file(file: &File, entry: &Entry) -> io::Result<()> {

@@ -13,8 +13,8 @@ use serde_json::{Value, json};
 
 use crate::client::with_replicas;
 use crate::exit::{Exit, Failure};
+use crate::private_files::write_by_rename;
 use crate::system::now;
-use crate::up::write_by_rename;
 use crate::verbs::print::screen;
 use crate::verbs::requests::hub::HubArgs;
 

@@ -27,6 +27,7 @@ pub struct SecretsArgs {
 #[derive(Subcommand)]
 enum SecretsVerb {
     /// Add a new random key to a key file; distribute the file to every hub replica, then rotate
+    #[cfg(server)]
     AddKey(AddKeyArgs),
     /// Show the keys, how many objects each seals, and which keys may be removed
     Status(StatusArgs),
@@ -65,6 +66,7 @@ struct RotateArgs {
 /// Runs a verb about sealing keys.
 pub async fn run(args: SecretsArgs) -> anyhow::Result<Exit> {
     match args.verb {
+        #[cfg(server)]
         SecretsVerb::AddKey(args) => add_key(&args),
         SecretsVerb::Status(args) => {
             let answer = args.hub.api()?.call(&routes::SEALING_KEYS).ask().await?;
@@ -79,6 +81,7 @@ pub async fn run(args: SecretsArgs) -> anyhow::Result<Exit> {
     }
 }
 
+#[cfg(server)]
 fn add_key(args: &AddKeyArgs) -> anyhow::Result<Exit> {
     let added = muster_controller::secrets::add_key(&args.file);
     let id = added.map_err(|error| Failure::input(format!("--file: {error}")))?;

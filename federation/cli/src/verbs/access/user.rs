@@ -1,19 +1,19 @@
 //! `muster user`: issues, lists and revokes credentials, and disables users.
 
+#[cfg(server)]
+mod recover;
+
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use clap::{Args, Subcommand};
 use muster_api::common::Success;
 use muster_api::users::{Credential, CredentialList, IssueRequest, UserRequest};
 use muster_api::{Route, routes};
-use muster_controller::recovery::{self, RECOVERY_USER};
 use muster_kubeapi::access::{INITIAL_ADMIN, INSTALLED_GATEWAY};
 use muster_model::DurationMs;
 
-use crate::client::with_replicas;
-use crate::controller::ReplicaArgs;
 use crate::exit::{Exit, Failure};
-use crate::verbs::access::kubeconfig::{NewKey, OutArgs, Person, kubeconfig, kubeconfig_of};
+use crate::verbs::access::kubeconfig::{NewKey, OutArgs, kubeconfig};
 use crate::verbs::print::grid::grid;
 use crate::verbs::print::output::DataFormat;
 use crate::verbs::print::screen::{self, harmless};
@@ -39,7 +39,8 @@ enum UserCommand {
     /// Accept a disabled user's credentials again
     Enable(NameArgs),
     /// Print a kubeconfig with all rights for one hour, using a hub replica's data folder
-    Recover(RecoverArgs),
+    #[cfg(server)]
+    Recover(recover::RecoverArgs),
 }
 
 #[derive(Args)]
@@ -87,14 +88,6 @@ struct NameArgs {
     hub: HubArgs,
 }
 
-#[derive(Args)]
-struct RecoverArgs {
-    #[command(flatten)]
-    replica: ReplicaArgs,
-    #[command(flatten)]
-    out: OutArgs,
-}
-
 /// Runs the command.
 pub async fn run(args: UserArgs) -> anyhow::Result<Exit> {
     match args.command {
@@ -103,7 +96,8 @@ pub async fn run(args: UserArgs) -> anyhow::Result<Exit> {
         UserCommand::Revoke(args) => revoke(args).await,
         UserCommand::Disable(args) => switch(args, &routes::DISABLE_USER, "disabled").await,
         UserCommand::Enable(args) => switch(args, &routes::ENABLE_USER, "enabled").await,
-        UserCommand::Recover(args) => recover(&args),
+        #[cfg(server)]
+        UserCommand::Recover(args) => recover::run(&args),
     }
 }
 
@@ -174,13 +168,4 @@ async fn switch(args: NameArgs, route: &Route<(), UserRequest, Success>, done: &
     args.hub.api()?.call(route).body(&body).ask().await?;
     screen::print(&format!("user {} {done}\n", body.user))?;
     Ok(Exit::Done)
-}
-
-fn recover(args: &RecoverArgs) -> anyhow::Result<Exit> {
-    let (config, NewKey { key, request }) = (args.replica.read()?, NewKey::generate()?);
-    let made = recovery::recover(&config, &request).map_err(|error| Failure::state(format!("{error:#}")))?;
-    let server = format!("https://{}", config.own().expect("a checked configuration names its replica").api);
-    let person = Person { user: RECOVERY_USER, certificate: &made.certificate, key: &key };
-    let replicas: Vec<_> = config.replicas.iter().map(|replica| format!("https://{}", replica.api)).collect();
-    args.out.write(&with_replicas(kubeconfig_of(&server, "default", &made.authorities, &person), &replicas))
 }

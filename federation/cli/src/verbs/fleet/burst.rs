@@ -2,8 +2,10 @@
 
 mod discover;
 mod init;
+#[cfg(server)]
 mod join;
 mod machine_types;
+#[cfg(server)]
 mod test;
 
 use clap::{Args, Subcommand};
@@ -48,6 +50,7 @@ enum BurstVerb {
     /// Print the pools that match the NodePools of a member's Karpenter
     Discover(discover::DiscoverArgs),
     /// Check a Terraform module against the contract of burst pools
+    #[cfg(server)]
     Test(test::TestArgs),
 }
 
@@ -108,6 +111,7 @@ pub async fn run(args: BurstArgs) -> anyhow::Result<Exit> {
         BurstVerb::Destroy(args) => destroy(&args).await,
         BurstVerb::Resume(args) => resume(&args).await,
         BurstVerb::Discover(args) => discover::run(&args).await,
+        #[cfg(server)]
         BurstVerb::Test(args) => test::run(&args).await,
     }
 }

@@ -2,6 +2,7 @@
 
 mod host;
 mod remove;
+#[cfg(server)]
 pub(crate) mod site;
 
 use std::time::Duration;
@@ -15,8 +16,8 @@ use muster_api::routes;
 use muster_api::url::escape;
 use serde_json::{Value, json};
 
+use super::drain_wait;
 use super::taint::Change;
-use super::{drain_wait, join};
 use crate::client::{Api, Reply};
 use crate::exit::{Exit, Failure};
 use crate::verbs::follow::logs::parse_duration;
@@ -39,7 +40,8 @@ pub struct ClusterArgs {
 #[derive(Subcommand)]
 enum ClusterVerb {
     /// Print the command that joins a machine as member NAME or the manifests that join a cluster, or join machines over ssh
-    Join(Box<join::JoinArgs>),
+    #[cfg(server)]
+    Join(Box<super::join::JoinArgs>),
     /// Give a member no new jobs; running jobs continue
     Cordon(Members),
     /// Give a member jobs again
@@ -121,7 +123,8 @@ struct LostArgs {
 /// Runs a verb about members.
 pub async fn run(args: ClusterArgs) -> anyhow::Result<Exit> {
     match args.verb {
-        ClusterVerb::Join(args) => join::run(*args).await,
+        #[cfg(server)]
+        ClusterVerb::Join(args) => super::join::run(*args).await,
         ClusterVerb::Cordon(members) => cordon(&members, true).await,
         ClusterVerb::Uncordon(members) => cordon(&members, false).await,
         ClusterVerb::Drain(args) => drain_and_wait(&args).await,

@@ -4,11 +4,14 @@ pub mod burst;
 pub mod chaos;
 pub mod cluster;
 pub mod cost;
+#[cfg(server)]
 pub mod doctor;
 pub mod drain_wait;
 pub mod gameday;
 pub mod idle;
+#[cfg(server)]
 pub mod import;
+#[cfg(server)]
 pub mod join;
 pub mod join_token;
 pub mod lost;

@@ -1,6 +1,12 @@
 //! Text output, with colours on a terminal.
 
 use std::io::{ErrorKind, IsTerminal, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+static IS_STDOUT_RESERVED: AtomicBool = AtomicBool::new(false);
+
+/// Begins the line with an answer over ssh, because a host's login scripts may print too.
+pub const ANSWER: &str = "muster-answer ";
 
 /// Prints text. Exits quietly if the pipe is closed (`| head`).
 pub fn print(text: &str) -> std::io::Result<()> {
@@ -9,6 +15,9 @@ pub fn print(text: &str) -> std::io::Result<()> {
 
 /// Prints a line and ignores write errors, for commands that must outlive their reader.
 pub fn say(line: &str) {
+    if IS_STDOUT_RESERVED.load(Ordering::Relaxed) {
+        return warn(line);
+    }
     // Neither a closed pipe nor a full disk is a reason to exit.
     let _ = writeln!(std::io::stdout(), "{line}");
 }
@@ -21,6 +30,19 @@ pub fn warn(line: &str) {
 
 /// Prints bytes as they are, at once.
 pub fn print_bytes(bytes: &[u8]) -> std::io::Result<()> {
+    if IS_STDOUT_RESERVED.load(Ordering::Relaxed) {
+        return std::io::stderr().write_all(bytes);
+    }
+    print_answer(bytes)
+}
+
+/// Keeps standard output for [`print_answer`], so that a script can parse it. All other text then goes to standard error.
+pub fn reserve_stdout() {
+    IS_STDOUT_RESERVED.store(true, Ordering::Relaxed);
+}
+
+/// Prints to standard output, even if that is reserved.
+pub fn print_answer(bytes: &[u8]) -> std::io::Result<()> {
     let mut out = std::io::stdout().lock();
     match out.write_all(bytes).and_then(|()| out.flush()) {
         Err(error) if error.kind() == ErrorKind::BrokenPipe => std::process::exit(0),

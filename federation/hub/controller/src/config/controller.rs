@@ -10,7 +10,7 @@ use muster_model::variable;
 use rustls_pki_types::ServerName;
 use serde::{Deserialize, Serialize};
 
-use super::address::Address;
+use super::Address;
 use super::backups::BackupConfig;
 use super::price_feeds::Allowed;
 use super::store::StoreConfig;

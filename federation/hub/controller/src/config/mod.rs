@@ -1,6 +1,5 @@
 //! The settings and limits of a replica.
 
-pub mod address;
 mod backups;
 mod controller;
 mod known_replicas;
@@ -9,7 +8,6 @@ mod price_feeds;
 mod start_error;
 mod store;
 
-pub use address::Address;
 pub use backups::BackupConfig;
 pub(crate) use controller::GROUP_FILE;
 pub use controller::{
@@ -17,6 +15,7 @@ pub use controller::{
 };
 pub use known_replicas::KnownReplicas;
 pub(crate) use limits::Limits;
+pub use muster_api::address::Address;
 pub use price_feeds::{Allowed, client_for};
 pub use start_error::StartError;
 pub use store::StoreConfig;

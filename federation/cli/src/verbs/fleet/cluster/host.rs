@@ -11,20 +11,22 @@ use tokio::io::{AsyncRead, AsyncWriteExt};
 use tokio::process::Command;
 
 use crate::exit::Failure;
-use crate::installation::{ANSWER, Order, Outcome};
+#[cfg(server)]
+use crate::installation::{Order, Outcome};
 use crate::verbs::follow::ssh::quoted;
+use crate::verbs::print::screen::ANSWER;
 
 /// The exit code of `ssh` for its own failures.
 const NO_CONNECTION: i32 = 255;
 
 const EXAMINE: &str = r#"echo; echo "$1$(uname -m) $(id -u) $HOME""#;
-/// The running executable is replaced only by a complete one that works there. Its folder must be the agent's alone,
-/// because a removal deletes it.
+/// The running executable is replaced only by a complete one that works there and has the agent. Its folder must be
+/// the agent's alone, because a removal deletes it.
 const RECEIVE: &str = concat!(
     r#"set -e; umask 077; mkdir -p "$1"; cd "$1"; "#,
     r#"if [ ! -e muster ] && ls -A | grep -qvx muster.new; then echo "$1 has other files; choose another --folder" >&2; exit 1; fi; "#,
     r#"trap "rm -f muster.new" EXIT; cat >muster.new; [ "$(wc -c <muster.new)" -eq "$2" ]; "#,
-    r#"chmod 700 muster.new; ./muster.new --version >/dev/null; sync muster.new; mv muster.new muster"#,
+    r#"chmod 700 muster.new; ./muster.new agent --help >/dev/null; sync muster.new; mv muster.new muster"#,
 );
 
 /// The flag of the commands that use `ssh`.
@@ -148,6 +150,7 @@ impl Installed {
         copied.map(drop).map_err(|failure| failure.about("the executable"))
     }
 
+    #[cfg(server)]
     pub async fn install(&self, order: &Order) -> Result<Outcome, Failure> {
         let order = json!(order).to_string();
         let answer = self.host.ask(&[&self.executable(), "agent", "install"], order.as_bytes()).await?;

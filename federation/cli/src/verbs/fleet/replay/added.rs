@@ -8,7 +8,6 @@ use serde_json::json;
 
 use super::options::setting;
 use crate::exit::Failure;
-use crate::up::read_members;
 use crate::verbs::jobs::run::gpus::Gpus;
 
 /// The most Nodes of one member.
@@ -17,12 +16,19 @@ const NODES_MAX: u64 = 20_000;
 const NODE: Resources = Resources { gpu_milli: 8_000, cpu_milli: 192_000, memory_bytes: 2 << 40 };
 
 /// Adds the members of a members file.
+#[cfg(server)]
 pub fn from_file(fleet: &mut Fleet, flag: &str, path: &Path) -> Result<(), Failure> {
-    for entry in read_members(flag, path)? {
+    for entry in crate::up::read_members(flag, path)? {
         let added = entry.to_agent().and_then(|member| add(fleet, &entry.name, member.spec, member.nodes));
         added.map_err(|error| error.about(&format!("{flag} {}: {}", path.display(), entry.name)))?;
     }
     Ok(())
+}
+
+/// A members file has the settings of the agent's backends, so only the full build can read it.
+#[cfg(not(server))]
+pub fn from_file(_: &mut Fleet, flag: &str, path: &Path) -> Result<(), Failure> {
+    Err(crate::left_out::failure(&format!("{flag} {}", path.display())))
 }
 
 /// Adds a site of the form `MODEL:GPUS[@PRICE]`. Its Nodes are like the fleet's largest of that model.

@@ -10,6 +10,7 @@ mod added;
 mod html;
 mod options;
 mod report;
+#[cfg(server)]
 pub mod simulate;
 mod text;
 pub mod whatif;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use clap::Args;
-use muster_backend_slurm::EarlySignal;
 use muster_model::{DurationMs, annotation};
+use muster_pod::EarlySignal;
 use serde_json::{Value, json};
 
 use super::headings::CHECKPOINTS;

@@ -3,10 +3,10 @@
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
+use muster_api::address::Address;
 use muster_api::common::Empty;
 use muster_api::replica_set::{MoveReplica, RemoveReplica, ReplicaAddresses, ReplicaSet};
 use muster_api::routes;
-use muster_controller::address::Address;
 
 use super::join::{self, JoinArgs};
 use crate::client::Api;
@@ -53,6 +53,7 @@ pub enum ChangeCommand {
     /// Make a hub replica the leader
     TransferLeader(NameArgs),
     /// Fetch a new replica's keys and configuration; `muster replicas add` prints this command
+    #[cfg(server)]
     Join(JoinArgs),
 }
 
@@ -117,6 +118,7 @@ pub async fn run(command: ChangeCommand) -> anyhow::Result<Exit> {
             hub.api()?.call(&routes::TRANSFER_LEADER).name(&name).body(&Empty::default()).ask().await?;
             say(&format!("{name} leads"));
         }
+        #[cfg(server)]
         ChangeCommand::Join(args) => join::run(&args).await?,
     }
     Ok(Exit::Done)

@@ -8,13 +8,14 @@ use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use clap::Args;
 use muster_api::replica_set::{ReplicaFiles, ReplicaInvitation, ReplicaJoinRequest};
 use muster_api::routes;
+#[cfg(server)]
 use muster_controller::config::ControllerConfig;
 use muster_model::variable;
 use nix::unistd::User;
 
 use crate::client::{Api, Target};
 use crate::exit::Failure;
-use crate::up::{private_dir, write_by_rename};
+use crate::private_files::{private_dir, write_by_rename};
 use crate::verbs::print::screen::say;
 
 /// The user and the paths of `muster-controller.service`.
@@ -51,6 +52,7 @@ pub fn line(invitation: &ReplicaInvitation, name: &str, has_package: bool) -> St
     format!("{join} --state {name} && muster controller --config {name}/{CONFIG_FILE}")
 }
 
+#[cfg(server)]
 pub async fn run(args: &JoinArgs) -> anyhow::Result<()> {
     let invitation = decode(&args.invitation).ok_or_else(|| {
         Failure::usage("invitation: it is cut or changed; copy the whole line of `muster replicas add`")
@@ -114,6 +116,7 @@ async fn fetch(invitation: &ReplicaInvitation) -> Result<ReplicaFiles, Failure> 
 }
 
 /// Replaces the paths and local addresses of the replica that sent the configuration.
+#[cfg(server)]
 fn for_this_machine(
     mut config: ControllerConfig,
     state: &Path,

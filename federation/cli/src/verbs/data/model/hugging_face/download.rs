@@ -185,7 +185,8 @@ fn hex(bytes: &[u8]) -> String {
 
 fn check_space(folder: &Path, needed: u64) -> Result<(), Failure> {
     let disk = nix::sys::statvfs::statvfs(folder).map_err(|error| on_disk(folder, &error.into()))?;
-    let free = disk.blocks_available().saturating_mul(disk.fragment_size());
+    #[allow(clippy::useless_conversion, reason = "the count has 32 bits on macOS")]
+    let free = u64::from(disk.blocks_available()).saturating_mul(disk.fragment_size());
     let lack = format!("the download needs {}, and {} are free", HumanBytes(needed), HumanBytes(free));
     if needed > free { Err(on_disk(folder, &io::Error::other(lack))) } else { Ok(()) }
 }

@@ -5,8 +5,8 @@
 
 use std::path::{Component, Path};
 
-use muster_backend_slurm::EarlySignal;
 use muster_model::label;
+use muster_pod::EarlySignal;
 use serde_json::{Value, json};
 
 use super::options::{Given, Options};

@@ -1,4 +1,4 @@
-//! Private files and folders of a state folder.
+//! Files and folders that only their owner may read.
 
 use std::fs;
 use std::io::Write;

@@ -1,0 +1,89 @@
+//! The commands that contain a part of the hub or the agent. A client-only build has `left_out` in their place.
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::Subcommand;
+use tokio::runtime::Builder;
+
+use crate::runtime::{block_on, block_on_with};
+use crate::verbs::fleet::replay::simulate;
+use crate::verbs::fleet::{doctor, import};
+use crate::verbs::operate::{backup, inspect, restore};
+use crate::{agent, controller, guard, install, up};
+
+/// How long a replica's blocking thread waits for more work. Idle threads take tasks in turn, so with Tokio's 10 s a
+/// trickle of reads keeps all threads of a burst alive, and the allocator holds a few MiB for each.
+const IDLE_THREAD_TIME: Duration = Duration::from_millis(200);
+
+#[derive(Subcommand)]
+pub enum ServerCommand {
+    /// Run a real hub and members on this machine, simulating only the GPUs you do not have
+    Up(up::UpArgs),
+    /// Run one replica of the hub
+    Controller(controller::ControllerArgs),
+    /// Print the manifests of a hub in a Kubernetes cluster, for `kubectl apply -f -`
+    Install(install::InstallArgs),
+    /// Run the agent of one member cluster
+    Agent(Box<agent::AgentCommand>),
+    /// Supervise one pod (started by the agent)
+    #[command(hide = true)]
+    Shim(agent::ShimArgs),
+    /// Enforce the fence deadline of one Pod (started by the agent, in that Pod)
+    #[command(hide = true)]
+    Fence(agent::FenceArgs),
+    /// Move the files of one Pod (started by the agent, in that Pod)
+    #[command(hide = true)]
+    PodFiles {
+        /// Arguments that only the agent's version defines
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        args: Vec<String>,
+    },
+    /// Keep an agent or a replica paused during a fault (started by that process)
+    #[command(hide = true)]
+    Guard(guard::GuardArgs),
+    /// Check a member's GPUs, driver and runtime with a small job, and print a report
+    Doctor(doctor::DoctorArgs),
+    /// Print another system's configuration as objects for the hub
+    Import(import::ImportArgs),
+    /// Replay a job history on a described fleet, without a hub
+    Simulate(simulate::SimulateArgs),
+    /// Save the hub's whole state to a file, while it runs
+    Backup(backup::BackupArgs),
+    /// Make a new hub from a backup
+    Restore(restore::RestoreArgs),
+    /// Read the folder of a hub replica that is down, or a backup
+    Inspect(inspect::InspectArgs),
+}
+
+/// Runs a command of an executable that was built from this git commit.
+pub fn run(command: ServerCommand, commit: Option<&'static str>) -> anyhow::Result<ExitCode> {
+    if let Some(commit) = commit {
+        muster_controller::set_commit(commit);
+    }
+    match command {
+        // These three run once per pod, so they start without an async runtime or TLS.
+        ServerCommand::Shim(args) => Ok(agent::shim(&args)),
+        ServerCommand::Fence(args) => Ok(agent::fence(args)),
+        ServerCommand::PodFiles { args } => muster_backend_kubernetes::run_files_helper(&args),
+        ServerCommand::Controller(args) => {
+            let mut builder = Builder::new_multi_thread();
+            builder.thread_keep_alive(IDLE_THREAD_TIME);
+            block_on_with(builder, controller::run(args))
+        }
+        ServerCommand::Agent(args) => {
+            // Disable huge pages until the member's backend is known.
+            muster_member_agent::huge_pages(false);
+            block_on(agent::run(*args))
+        }
+        ServerCommand::Up(args) => block_on(up::run(args)),
+        ServerCommand::Install(args) => block_on(async { install::run(&args) }),
+        ServerCommand::Guard(args) => block_on(guard::run(args)),
+        ServerCommand::Doctor(args) => block_on(doctor::run(args)),
+        ServerCommand::Import(args) => block_on(import::run(args)),
+        ServerCommand::Simulate(args) => block_on(async { simulate::run(&args) }),
+        ServerCommand::Backup(args) => block_on(backup::run(args)),
+        ServerCommand::Restore(args) => block_on(restore::run(&args)),
+        ServerCommand::Inspect(args) => block_on(inspect::run(args)),
+    }
+}
