@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  build --+-- unit --- e2e --+-- cluster --- kube-1* --- bench --- workbench* ... boot*    tests with deadlines
-//!  tools --+-- kubernetes ----+-- kube-2* --- manual* --- training* --- models* --- slurm* --- outages*
+//!  tools --+-- kubernetes ----+-- kube-2* --- manual* --- training* --- models* --- slurm* ... wheel*
 //!          +-- add-ons* ------+
 //!          +-- check, mutants*, sim, ...                           use the time that these leave
 //!
@@ -34,7 +34,7 @@ pub const BUILD: &str = "build";
 /// The stages of `--quick`.
 pub const QUICK: [&str; 3] = ["tidy", BUILD, "unit"];
 /// The stages that only `--full` runs. Suites with large outside programs belong here.
-pub const FULL_ONLY: [&str; 13] = [
+pub const FULL_ONLY: [&str; 15] = [
     "add-ons",
     "kube-1",
     "kube-2",
@@ -43,6 +43,8 @@ pub const FULL_ONLY: [&str; 13] = [
     "models",
     "slurm",
     "outages",
+    "python",
+    "wheel",
     "workbench",
     "production",
     "features",
@@ -52,7 +54,7 @@ pub const FULL_ONLY: [&str; 13] = [
 
 /// Each stage with those that it follows, its niceness, its budget and its command.
 #[rustfmt::skip]
-pub static STAGES: [Stage; 30] = [
+pub static STAGES: [Stage; 32] = [
     stage("tidy",       &[],                      0,  2, "xtask tidy"),
     stage(BUILD,        &[],                      0, 18, "xtask build"),
     stage("tools",      &[],                      5, 20, TOOLS),
@@ -68,6 +70,8 @@ pub static STAGES: [Stage; 30] = [
     stage("models",     &["training"],            0, 10, "nextest --profile models"),
     stage("slurm",      &["models"],              0, 15, "nextest --profile slurm"),
     stage("outages",    &["slurm"],               0,  6, "nextest --profile outages"),
+    stage("python",     &["outages", "tools"],    0, 20, "nextest --profile python"),
+    stage("wheel",      &["python"],              0, 30, "e2e/shell/wheel/run.sh"),
     stage("workbench",  &["bench", "add-ons"],    0, 25, "kube --no-add-ons --clusters 1 -- nextest --profile workbench"),
     stage("production", &["workbench"],           0, 15, "kube --no-add-ons -- nextest --profile production"),
     stage("features",   &["production"],          0, 15, "kube --no-add-ons --clusters 1 -- nextest --profile features"),
@@ -86,7 +90,7 @@ pub static STAGES: [Stage; 30] = [
 ];
 
 /// Installs the programs that the stage `e2e` uses. A test would install its own, but within its time limit.
-const TOOLS: &str = "e2e/kube/build --cache kubectl-1.34 kubectl-1.32 helm moto python-client sdks kfp generator stern k9s clients ec2-metadata-mock kubectl-kueue seaweedfs";
+const TOOLS: &str = "e2e/kube/build --cache kubectl-1.34 kubectl-1.32 helm moto python-client sdks kfp pytest generator stern k9s clients ec2-metadata-mock kubectl-kueue seaweedfs";
 /// Installs the parts of real clusters.
 const KUBERNETES: &str = "e2e/kube/build --cache kube-apiserver kube-controller-manager kube-scheduler kubelet etcd coredns dra-driver";
 /// Installs the controllers that tests compare with, Ray, PyTorch and the model servers.
