@@ -149,6 +149,9 @@ fn latecomer<'a>(state: &State, run: &GameDayRun, change: &Change<'a>) -> Option
         if fault.target.member().is_none() && !is_cut_off {
             return None;
         }
+        if successors::has_replaced(state, &run.observed.impacts, number, attempt) {
+            return None;
+        }
         Some((number, Exposure::of(holder, fault, &names)?))
     })
 }

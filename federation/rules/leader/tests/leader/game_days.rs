@@ -3,5 +3,6 @@
 mod drill;
 mod plans;
 mod preemptions;
+mod replicas;
 mod schedules;
 mod verdicts;

@@ -46,6 +46,18 @@ pub(super) fn follow(state: &State, change: &Change<'_>, impacts: &mut [Arc<Impa
     }
 }
 
+/// Whether this step has hit a replica for which a successor serves already.
+///
+/// A lost member reports the replica's end only when it returns. A second impact would then wait for a second successor,
+/// which the Deployment has no reason to create.
+pub(super) fn has_replaced(state: &State, impacts: &[Arc<Impact>], step: u32, replica: &Attempt) -> bool {
+    if state.feature_level < level::REPLICAS_HIT_ONCE {
+        return false;
+    }
+    let mut earlier = impacts.iter().filter(|it| it.epoch == replica.epoch && it.steps.contains(&step));
+    earlier.any(|it| it.deployment.is_set() && it.replacement.is_some())
+}
+
 fn ready_replicas<'a>(state: &'a State, deployment: &'a Key) -> impl Iterator<Item = &'a Attempt> {
     let pods = state.list(&Kind::new(kinds::POD), Some(&deployment.namespace), None);
     pods.filter(|pod| pod.serving().is_some_and(|it| it.deployment == deployment.name))
