@@ -9,6 +9,7 @@ import hashlib
 import json
 import os
 import re
+import sys
 import threading
 import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -90,6 +91,7 @@ class Handler(BaseHTTPRequestHandler):
 
 other_host = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
 threading.Thread(target=other_host.serve_forever, daemon=True).start()
-server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-print(f"http://127.0.0.1:{server.server_port}", flush=True)
+address = sys.argv[1] if len(sys.argv) > 1 else "127.0.0.1"
+server = ThreadingHTTPServer((address, 0), Handler)
+print(f"http://{address}:{server.server_port}", flush=True)
 server.serve_forever()

@@ -97,6 +97,11 @@ mod full {
     }
 
     #[test]
+    fn a_site_fetches_a_model_and_shares_its_replicas() {
+        passes("", &["serving.sh"]);
+    }
+
+    #[test]
     fn ssh_reads_the_sites_settings() {
         passes("", &["ssh.sh"]);
     }
