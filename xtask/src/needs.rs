@@ -58,7 +58,7 @@ pub static NEEDS: &[Need] = &[
     need("Perl", "has /usr/bin/perl", &[&[PROTECTIONS, "mutants"]]).apt("perl-base"),
     need("a registry and sshd", "has docker-registry htpasswd zstd /usr/sbin/sshd", &[&[IMAGES, "training", "features", "slurm"]])
         .apt("docker-registry apache2-utils zstd openssh-server"),
-    need("packaging tools", "has dpkg-shlibdeps systemd-analyze", &[&["e2e package::", "outages"]]).apt("dpkg-dev systemd"),
+    need("packaging tools", "has dpkg-shlibdeps systemd-analyze", &[&["e2e package::", "outages", "wheel"]]).apt("dpkg-dev systemd"),
     // The probes of Ray's Pods use wget.
     need("a container runtime", "has containerd /usr/sbin/runc /usr/lib/cni/bridge wget", &[CLUSTERS])
         .apt("containerd runc containernetworking-plugins wget"),
@@ -75,11 +75,11 @@ pub static NEEDS: &[Need] = &[
 const IMAGES: &str = "e2e images::";
 const PROTECTIONS: &str = "unit protections::";
 const MANUAL: &str = "e2e manual::documented_commands";
-const BROWSER: &[&str] = &["e2e console_pages::", "bench console-pages", "workbench", "models"];
+const BROWSER: &[&str] = &["e2e console_pages::", "bench console-pages", "pages", "workbench", "models"];
 /// The stages that run `e2e/kube/build`.
 const INSTALLERS: &[&str] = &["tools", "kubernetes", "add-ons"];
 /// The stages that run shell sessions against a hub, without a cluster.
-const SESSIONS: &[&str] = &["e2e", "mutants", "models", "slurm", "outages"];
+const SESSIONS: &[&str] = &["e2e", "mutants", "models", "slurm", "outages", "wheel", "python"];
 /// The stages on real clusters, and the one that only installs their parts.
 const CLUSTERS: &[&str] = &[
     "kubernetes",
@@ -99,6 +99,7 @@ const SANDBOXES: &[&str] = &[
     "e2e configuration::",
     "e2e replicas::clients::",
     "e2e upkeep::",
+    "e2e drivers::",
     "e2e expiry::",
     "e2e checkpoints::the_installed_command",
     "e2e features::a_process_member",
@@ -108,9 +109,12 @@ const SANDBOXES: &[&str] = &[
     "e2e models::",
     "e2e package::",
     "e2e partitions::",
+    "e2e python::",
+    "python",
     "e2e slurm::",
     "slurm",
     "outages",
+    "wheel",
 ];
 /// The tests that mount file systems or switch users.
 const MOUNTS: &[&str] = &[
@@ -157,6 +161,7 @@ const CONDA_ONLY: &[&str] = &[
     "slurm",
     "workbench",
     "boot",
+    "wheel",
 ];
 
 impl Need {

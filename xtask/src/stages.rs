@@ -1,7 +1,7 @@
 //! The stages of `cargo xtask test`. A new stage is one line.
 //!
 //! ```text
-//!  build --+-- unit --- e2e --+-- cluster --- kube-1* --- bench --- workbench* ... boot*    tests with deadlines
+//!  build --+-- unit --- e2e --+-- cluster --- kube-1* --- bench --- pages* ... boot*        tests with deadlines
 //!  tools --+-- kubernetes ----+-- kube-2* --- manual* --- training* --- models* --- slurm* ... wheel*
 //!          +-- add-ons* ------+
 //!          +-- check, mutants*, sim, ...                           use the time that these leave
@@ -34,7 +34,7 @@ pub const BUILD: &str = "build";
 /// The stages of `--quick`.
 pub const QUICK: [&str; 3] = ["tidy", BUILD, "unit"];
 /// The stages that only `--full` runs. Suites with large outside programs belong here.
-pub const FULL_ONLY: [&str; 15] = [
+pub const FULL_ONLY: [&str; 16] = [
     "add-ons",
     "kube-1",
     "kube-2",
@@ -45,6 +45,7 @@ pub const FULL_ONLY: [&str; 15] = [
     "outages",
     "python",
     "wheel",
+    "pages",
     "workbench",
     "production",
     "features",
@@ -54,7 +55,7 @@ pub const FULL_ONLY: [&str; 15] = [
 
 /// Each stage with those that it follows, its niceness, its budget and its command.
 #[rustfmt::skip]
-pub static STAGES: [Stage; 32] = [
+pub static STAGES: [Stage; 33] = [
     stage("tidy",       &[],                      0,  2, "xtask tidy"),
     stage(BUILD,        &[],                      0, 18, "xtask build"),
     stage("tools",      &[],                      5, 20, TOOLS),
@@ -72,7 +73,8 @@ pub static STAGES: [Stage; 32] = [
     stage("outages",    &["slurm"],               0,  6, "nextest --profile outages"),
     stage("python",     &["outages", "tools"],    0, 20, "nextest --profile python"),
     stage("wheel",      &["python"],              0, 30, "e2e/shell/wheel/run.sh"),
-    stage("workbench",  &["bench", "add-ons"],    0, 25, "kube --no-add-ons --clusters 1 -- nextest --profile workbench"),
+    stage("pages",      &["bench"],               0, 10, "nextest --profile pages"),
+    stage("workbench",  &["pages", "add-ons"],    0, 25, "kube --no-add-ons --clusters 1 -- nextest --profile workbench"),
     stage("production", &["workbench"],           0, 15, "kube --no-add-ons -- nextest --profile production"),
     stage("features",   &["production"],          0, 15, "kube --no-add-ons --clusters 1 -- nextest --profile features"),
     stage("boot",       &["features"],            0, 25, "terraform/test/run boot"),
