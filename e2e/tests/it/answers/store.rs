@@ -84,10 +84,13 @@ async fn list_outputs(recorder: &mut Recorder) {
     recorder.federation.create("/apis/batch/v1/namespaces/default/jobs", &job).await;
     let has_outputs = |outputs: &Value| outputs["items"][0]["tree"]["name"].is_string();
     recorder.wait_for_route("namespaces/default/jobs/train/outputs", has_outputs).await;
+    recorder.verb("wait job/train").await;
     recorder.verb("outputs job/train").await;
     recorder.get("namespaces/default/jobs/train/checkpoints").await;
     recorder.get("namespaces/default/trees").await;
     recorder.verb("store").await;
+    recorder.verb("run --name failing -- false").await;
+    assert_eq!(recorder.verb("retry failing --detach").await["name"], "failing-retry-1");
 }
 
 async fn read_running_pod(recorder: &mut Recorder) {

@@ -7,14 +7,18 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use muster_api::jobs::Explanation;
+use muster_api::routes;
+use serde_json::json;
 
 use self::progress::Progress;
 use super::logs::parse_duration;
-use super::tracked_job::{Outcome, POLL, TrackedJob, check_outputs};
+use super::tracked_job::{Outcome, POLL, TrackedJob, check_outputs, outcome};
 use crate::exit::{Exit, Failure};
 use crate::verbs::input::pick::JobName;
 use crate::verbs::jobs::run::outputs::{Outputs, keeps_files};
+use crate::verbs::jobs::run::report::{INTERRUPTED, Reporter};
 use crate::verbs::jobs::{pipeline, pipeline_steps};
+use crate::verbs::print::output::DataFormat;
 use crate::verbs::print::screen::{say, warn};
 use crate::verbs::requests::hub::HubArgs;
 
@@ -30,37 +34,75 @@ pub struct WaitArgs {
     /// JOB, job/JOB, jobset/JOB, NAMESPACE/JOB, or pipelinerun/RUN
     #[arg(value_name = "JOB")]
     job: String,
-    /// Stop waiting after this time, such as 90s or 2h; the job keeps running
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    /// Stop waiting after this time, such as 90s, 2h or 0s; the job keeps running
+    #[arg(long, value_name = "DURATION", value_parser = parse_timeout)]
     timeout: Option<Duration>,
+    /// Print each index's result in this format, also after a failure or --timeout
+    #[arg(short, long, value_enum)]
+    output: Option<DataFormat>,
     #[command(flatten)]
     hub: HubArgs,
 }
 
 /// Waits for the job's end.
 pub async fn run(args: WaitArgs) -> anyhow::Result<Exit> {
-    let api = args.hub.api()?;
-    let limit = args.timeout.unwrap_or(Duration::MAX);
+    let reporter = Reporter::start(args.output);
     if let Some(run) = pipeline_steps::run_name(&args.job, None)? {
-        let late = |_| {
-            Failure::negative(format!(
-                "run {run} has not ended after {} s; see `muster pipeline show {run}`",
-                limit.as_secs()
-            ))
-        };
-        tokio::time::timeout(limit, pipeline::follow(&api, run)).await.map_err(late)??;
-        return Ok(Exit::Done);
+        return Box::pin(await_pipeline(&args, run, reporter)).await;
     }
+    let mut job = reporter.or_refuse(find(&args).await)?;
+    let result = tokio::select! {
+        result = Box::pin(await_job(&mut job, args.timeout.unwrap_or(Duration::MAX))) => result,
+        _ = tokio::signal::ctrl_c(), if reporter.is_wanted() => Ok(Exit::Code(INTERRUPTED)),
+    };
+    reporter.conclude(&job, result, None).await
+}
+
+/// As in `kubectl wait`, a timeout of 0 looks once.
+fn parse_timeout(text: &str) -> Result<Duration, String> {
+    if ["0", "0s"].contains(&text) { Ok(Duration::ZERO) } else { parse_duration(text) }
+}
+
+async fn find(args: &WaitArgs) -> anyhow::Result<TrackedJob> {
+    let api = args.hub.api()?;
     let name = JobName::parse(&args.job, &api.namespace);
     if name.name.is_empty() {
         return Err(Failure::usage("the job's name is missing; write job/NAME").into());
     }
-    let mut job = TrackedJob::find(api, name).await?;
-    let outcome = tokio::time::timeout(limit, show_progress(&mut job)).await.map_err(|_| {
-        let (name, arguments) = (&job.name.name, job.name.arguments());
+    Ok(TrackedJob::find(api, name).await?)
+}
+
+/// A pipeline has steps instead of indexes, so its answer is that of `muster pipeline show`.
+async fn await_pipeline(args: &WaitArgs, run: &str, reporter: Reporter) -> anyhow::Result<Exit> {
+    let api = reporter.or_refuse(args.hub.api().map_err(Into::into))?;
+    // The first look needs some time too.
+    let limit = args.timeout.unwrap_or(Duration::MAX).max(Duration::from_secs(1));
+    let result = tokio::time::timeout(limit, pipeline::follow(&api, run)).await.unwrap_or_else(|_| {
         let seconds = limit.as_secs();
-        Failure::negative(format!("job {name} has not ended after {seconds} s; see `muster why {arguments}`"))
-    })??;
+        Err(Failure::negative(format!(
+            "run {run} has not ended after {seconds} s; see `muster pipeline show {run}`"
+        )))
+    });
+    if reporter.is_wanted() {
+        let detail = api.call(&routes::PIPELINE_RUN).name(&api.namespace).name(run).ask().await;
+        let mut answer = reporter.or_refuse(detail.map_err(Into::into))?.json().clone();
+        answer["error"] = json!(result.as_ref().err().map(ToString::to_string));
+        reporter.print(&answer)?;
+    }
+    result?;
+    Ok(Exit::Done)
+}
+
+async fn await_job(job: &mut TrackedJob, limit: Duration) -> anyhow::Result<Exit> {
+    let shown = tokio::time::timeout(limit, show_progress(job)).await.ok().transpose()?;
+    // The time may run out after the job's end was read.
+    let Some(outcome) = shown.or_else(|| outcome(&job.object)) else {
+        let name = &job.name.name;
+        let seconds = limit.as_secs();
+        let arguments = job.name.arguments();
+        let reason = format!("job {name} has not ended after {seconds} s; see `muster why {arguments}`");
+        return Err(Failure::negative(reason).into());
+    };
     if keeps_files(&job.object)
         && let Ok(outputs) = Outputs::ask(&job.api, &job.name, &job.object).await
     {

@@ -7,12 +7,14 @@ mod gang;
 pub mod gpus;
 pub mod headings;
 mod keep;
+mod labels;
 pub mod limits;
 pub mod manifest;
 pub mod metrics;
 pub mod options;
 pub mod outputs;
 mod relay;
+pub mod report;
 pub mod retry;
 pub mod sbatch;
 pub mod secrets;
@@ -28,12 +30,15 @@ use muster_model::{Keep, annotation};
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 
+use self::labels::LabelArgs;
 pub use self::manifest::{JobArgs, PodArgs};
 use self::options::HubFacts;
 use self::outputs::Outputs;
+use self::report::{INTERRUPTED, Reporter};
 pub use self::shell::{CONTAINER, wait_for_pod};
 pub use self::submit::Submission;
 use super::plan;
+use crate::client::Api;
 use crate::exit::{Exit, Failure};
 use crate::verbs::follow::logs::LogPart;
 use crate::verbs::follow::ranking::Ranking;
@@ -48,8 +53,6 @@ use muster_kubeapi::manifests::indexes::Indexes;
 
 /// Jobs with more pods show their progress instead of their logs, and no table.
 const LOGGED_PODS_MAX: u32 = 1_000;
-/// Exit code after Ctrl-C, as in shells.
-const INTERRUPTED: u8 = 130;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -58,6 +61,7 @@ Examples:
   muster run --spot --workdir . --checkpoint-dir out -- python train.py
   muster run --array 200 -- sh -c 'echo shard $JOB_COMPLETION_INDEX'
   muster run --sweep lr=0.1,0.01 --sweep seed=1..5 -- sh -c 'echo $lr $seed'
+  muster run --sweep optim.lr=0.1,0.01 --workdir . -o json -- python train.py --lr {optim.lr}
   muster run --secret-env HF_TOKEN --workdir . -- uv run train.py
   muster run -it --workdir .
 
@@ -69,6 +73,8 @@ Exit code: that of the command, or of the failed pod with the lowest index; 130 
 pub struct RunArgs {
     #[command(flatten)]
     job: JobArgs,
+    #[command(flatten)]
+    labels: LabelArgs,
     /// Fetch the files that the job writes to this folder; with --dry-run, json and yaml mean -o
     #[arg(long, value_name = "DIR", help_heading = headings::FILES)]
     output: Option<PathBuf>,
@@ -87,8 +93,8 @@ pub struct RunArgs {
     /// Print the manifest without contacting the hub
     #[arg(long, conflicts_with_all = ["stdin", "attach"])]
     dry_run: bool,
-    /// Format of the manifest [default: yaml]
-    #[arg(short = 'o', long, value_enum, requires = "dry_run")]
+    /// Print each index's result in this format, and logs to standard error; also the format of --plan and --dry-run
+    #[arg(short = 'o', long, value_enum)]
     format: Option<DataFormat>,
     #[command(flatten)]
     hub: HubArgs,
@@ -100,6 +106,7 @@ pub struct RunArgs {
 struct Delivery {
     folder: Option<PathBuf>,
     sort: Option<Ranking>,
+    reporter: Reporter,
 }
 
 /// Submits the job and follows it.
@@ -112,31 +119,22 @@ pub async fn run(mut args: RunArgs) -> anyhow::Result<Exit> {
     if let Some(warning) = args.job.local_file_warning(Path::new(".")) {
         warn(&format!("muster: warning: {}", harmless(&warning)));
     }
+    if let Some(warning) = args.job.placeholder_warning() {
+        warn(&format!("muster: warning: {warning}"));
+    }
     if args.dry_run {
         return args.print_manifest();
     }
-    args.job.check()?;
-    let api = args.hub.api()?;
-    let facts = args.job.pod.options.ask(&api, &args.job.pod.gpus).await?;
-    let mut submission = args.submission(&facts)?;
-    limits::add(&api, &mut submission.manifest).await;
-    if args.batch.is_some() {
-        sbatch::consult_hub(&api, &mut submission.manifest).await?;
-    }
-    if let Some(warning) = args.job.checkpoint_warning() {
-        warn(&format!("muster: warning: {warning}"));
-    }
     if args.plan {
-        return plan::show(&api, vec![submission.manifest], args.format).await;
+        let planned = Box::pin(args.show_plan()).await;
+        return Reporter::start(args.format).or_refuse(planned);
     }
-    args.job.send_files(&api, &mut submission.manifest).await?;
-    prepare_folder(args.output.as_deref())?;
-    if args.replace {
-        submission.free_name(&api).await?;
-    }
-    let mut job = submission.create(api).await?;
-    let delivery = Delivery { folder: args.output, sort: args.sort };
+    // Standard output belongs to an interactive command.
+    let reporter = Reporter::start(if args.job.stdin { None } else { args.format });
+    let mut job = reporter.or_refuse(Box::pin(args.submit()).await)?;
+    let delivery = Delivery { folder: args.output, sort: args.sort, reporter };
     if args.detach {
+        reporter.announce(&job)?;
         return args.batch.map_or_else(|| detach(&job), |batch| batch.announce(&job.name.name));
     }
     let Some(session) = args.job.session() else { return Box::pin(attend(job, &delivery)).await };
@@ -154,12 +152,43 @@ impl RunArgs {
         let Ok(format) = DataFormat::from_str(word, false) else { return Ok(()) };
         if !self.dry_run {
             return Err(Failure::usage(format!(
-                "--output {word} needs --dry-run; for a folder, write ./{word}"
+                "--output {word} needs --dry-run; for a folder, write ./{word}, and for a report, -o {word}"
             )));
         }
         self.format = Some(format);
         self.output = None;
         Ok(())
+    }
+
+    async fn show_plan(&self) -> anyhow::Result<Exit> {
+        let (api, submission) = self.consult_hub().await?;
+        plan::show(&api, vec![submission.manifest], self.format).await
+    }
+
+    async fn submit(&self) -> anyhow::Result<TrackedJob> {
+        let (api, mut submission) = self.consult_hub().await?;
+        self.job.send_files(&api, &mut submission.manifest).await?;
+        prepare_folder(self.output.as_deref())?;
+        if self.replace {
+            submission.free_name(&api).await?;
+        }
+        Ok(submission.create(api).await?)
+    }
+
+    /// Builds the Job with the facts that only the hub has.
+    async fn consult_hub(&self) -> anyhow::Result<(Api, Submission)> {
+        self.job.check()?;
+        let api = self.hub.api()?;
+        let facts = self.job.pod.options.ask(&api, &self.job.pod.gpus).await?;
+        let mut submission = self.submission(&facts)?;
+        limits::add(&api, &mut submission.manifest).await;
+        if self.batch.is_some() {
+            sbatch::consult_hub(&api, &mut submission.manifest).await?;
+        }
+        if let Some(warning) = self.job.checkpoint_warning() {
+            warn(&format!("muster: warning: {warning}"));
+        }
+        Ok((api, submission))
     }
 
     fn print_manifest(&self) -> anyhow::Result<Exit> {
@@ -179,6 +208,7 @@ impl RunArgs {
         let mut submission =
             self.job.submission(facts, if self.batch.is_some() { Keep::NONE } else { Keep::CHANGED })?;
         let manifest = &mut submission.manifest;
+        self.labels.add_to(manifest);
         if let Some(namespace) = &self.hub.namespace {
             manifest["metadata"]["namespace"] = json!(namespace);
         }
@@ -206,10 +236,15 @@ fn detach(job: &TrackedJob) -> anyhow::Result<Exit> {
 
 /// Follows the job to its end, or until Ctrl-C.
 async fn attend(mut job: TrackedJob, delivery: &Delivery) -> anyhow::Result<Exit> {
+    let result = Box::pin(follow_until_interrupt(&mut job, delivery)).await;
+    delivery.reporter.conclude(&job, result, delivery.sort.as_ref()).await
+}
+
+async fn follow_until_interrupt(job: &mut TrackedJob, delivery: &Delivery) -> anyhow::Result<Exit> {
     let mut interrupts = signal(SignalKind::interrupt())?;
     warn(&format!("job/{} created", job.name.name));
     tokio::select! {
-        exit = Box::pin(follow(&mut job, delivery)) => return exit,
+        exit = Box::pin(follow(job, delivery)) => return exit,
         _ = interrupts.recv() => {}
     }
     if job.has_ended() {
@@ -217,7 +252,7 @@ async fn attend(mut job: TrackedJob, delivery: &Delivery) -> anyhow::Result<Exit
         return Ok(Exit::Code(INTERRUPTED));
     }
     tokio::select! {
-        left = leave(&job) => left?,
+        left = leave(job) => left?,
         _ = interrupts.recv() => warn(&format!("\n{}", how_to_return(&job.name))),
     }
     Ok(Exit::Code(INTERRUPTED))
@@ -271,7 +306,9 @@ async fn deliver(
     exit_codes: &BTreeMap<Option<u32>, i64>,
 ) -> anyhow::Result<()> {
     let outputs = Outputs::ask(&job.api, &job.name, &job.object).await;
-    if let Some(pods) = table_rows(&job.object) {
+    if let Some(pods) = table_rows(&job.object)
+        && !delivery.reporter.is_wanted()
+    {
         let mut found = metrics::Metrics::new();
         if let Ok(outputs) = &outputs {
             found = Box::pin(metrics::read(outputs, exit_codes)).await;

@@ -82,7 +82,7 @@ pub fn originals(job: &Value) -> Vec<u32> {
 }
 
 /// Whether an index can run without the others. A gang runs again as a whole.
-fn has_independent_indexes(job: &Value) -> bool {
+pub fn has_independent_indexes(job: &Value) -> bool {
     let spec = &job["spec"];
     let is_gang = match job["metadata"]["annotations"][annotation::GANG].as_str() {
         Some(word) => word == "true",

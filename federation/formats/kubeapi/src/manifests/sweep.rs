@@ -1,6 +1,8 @@
 //! Parameter sweeps. All pods share one template, so a shell script in it derives the values from the pod's index. The
 //! script's size depends on the values that were typed, not on the number of combinations.
 
+pub mod placeholders;
+
 /// Kubernetes' limit for a Job with `backoffLimitPerIndex`.
 pub const PODS_MAX: u32 = 100_000;
 /// The variable with the pod's index.
@@ -32,14 +34,23 @@ impl Axis {
     pub fn parse(text: &str) -> Result<Axis, &'static str> {
         let (name, items) = text.split_once('=').ok_or("write NAME=A,B,C or NAME=1..5")?;
         let is_letter = |c: char| c.is_ascii_alphabetic() || c == '_';
-        if !name.starts_with(is_letter) || !name.chars().all(|c| is_letter(c) || c.is_ascii_digit()) {
-            return Err("the name must have only letters, digits and '_', and must not start with a digit");
+        if !name.starts_with(is_letter)
+            || !name.chars().all(|c| is_letter(c) || c.is_ascii_digit() || c == '.')
+        {
+            return Err(
+                "the name must have only letters, digits, '_' and '.', and must not start with a digit or '.'",
+            );
         }
         Ok(Axis {
             name: name.to_owned(),
             text: text.to_owned(),
             items: items.split(',').map(Item::parse).collect::<Result<_, _>>()?,
         })
+    }
+
+    /// Returns the name of its variable in the environment. Shells drop names with dots.
+    pub fn variable(&self) -> String {
+        self.name.replace('.', "_")
     }
 
     fn len(&self) -> u128 {
@@ -59,14 +70,14 @@ impl Axis {
 
     /// Returns shell code that exports the variable. Its value changes every `stride` indexes.
     fn export(&self, stride: u128) -> String {
-        let (name, position) = (&self.name, format!("{INDEX} / {stride} % {}", self.len()));
+        let name = self.variable();
+        let position = format!("{INDEX} / {stride} % {}", self.len());
         if let [Item::Range { first, .. }] = self.items[..] {
             return format!("export {name}=$(({first} + {position}))\n");
         }
         let values = self.items.iter().flat_map(Item::values).enumerate();
-        let arms: String = values
-            .map(|(at, value)| format!("{at}) export {name}='{}';;\n", value.replace('\'', r"'\''")))
-            .collect();
+        let arms: String =
+            values.map(|(at, value)| format!("{at}) export {name}={};;\n", quoted(&value))).collect();
         format!("case $(({position})) in\n{arms}esac\n")
     }
 }
@@ -133,7 +144,8 @@ pub fn values_at(axes: &[Axis], index: u32) -> Vec<String> {
 }
 
 /// Returns the words that precede the command, if there is a sweep. The last axis changes fastest.
-pub fn launcher(axes: &[Axis]) -> Result<Vec<String>, String> {
+/// `arguments` are the words of the command in which `{name}` takes a value.
+pub fn launcher(axes: &[Axis], arguments: &[String]) -> Result<Vec<String>, String> {
     if axes.is_empty() {
         return Ok(Vec::new());
     }
@@ -143,13 +155,24 @@ pub fn launcher(axes: &[Axis]) -> Result<Vec<String>, String> {
         stride /= axis.len();
         script.push_str(&axis.export(stride));
     }
-    script.push_str("exec \"$@\"\n");
     if script.len() > SCRIPT_BYTES_MAX {
         return Err(String::from(
             "--sweep: the listed values do not fit into a command; use a single range, or --array with a file of values",
         ));
     }
+    script.push_str(&placeholders::script(axes, arguments));
+    if script.len() > SCRIPT_BYTES_MAX {
+        return Err(String::from(
+            "--sweep: the arguments with {NAME} are too long; let the program read $NAME",
+        ));
+    }
+    script.push_str("exec \"$@\"\n");
     Ok(["/bin/sh", "-c", &script, "sweep"].map(str::to_owned).into())
+}
+
+/// Returns the text as one word of the shell.
+fn quoted(text: &str) -> String {
+    format!("'{}'", text.replace('\'', r"'\''"))
 }
 
 #[cfg(test)]
@@ -165,7 +188,7 @@ mod tests {
     #[test]
     fn a_shell_derives_each_combination_once() {
         let axes = axes(&["a=it's `$x` *,../1,7..8", "b=-1..0"]);
-        let words = launcher(&axes).unwrap();
+        let words = launcher(&axes, &[]).unwrap();
         let values = |index: u32| {
             let mut shell = Command::new(&words[0]);
             shell.args(&words[1..]).args(["sh", "-c", "printf %s \"$a:$b\""]).env(INDEX, index.to_string());
@@ -188,6 +211,7 @@ mod tests {
             "a=",
             "a=1,",
             "1a=1",
+            ".a=1",
             "a-b=1",
             "a=5..1",
             "a=0.1..0.5",
@@ -201,9 +225,9 @@ mod tests {
 
     #[test]
     fn sizes_are_limited() {
-        assert!(launcher(&axes(&["a=1..1000", "b=1..100"])).unwrap()[2].len() < 200);
-        assert!(launcher(&axes(&["a=0..100000"])).is_err());
-        assert!(launcher(&axes(&["a=x,1..90000"])).is_err());
-        assert!(launcher(&axes(&["a=-9223372036854775808..9223372036854775807"; 3])).is_err());
+        assert!(launcher(&axes(&["a=1..1000", "b=1..100"]), &[]).unwrap()[2].len() < 200);
+        assert!(launcher(&axes(&["a=0..100000"]), &[]).is_err());
+        assert!(launcher(&axes(&["a=x,1..90000"]), &[]).is_err());
+        assert!(launcher(&axes(&["a=-9223372036854775808..9223372036854775807"; 3]), &[]).is_err());
     }
 }

@@ -45,7 +45,7 @@ pub struct JobArgs {
     /// Run N independent pods, with JOB_COMPLETION_INDEX from 0 to N-1
     #[arg(long, value_name = "N", value_parser = array_size, help_heading = PODS)]
     array: Option<u32>,
-    /// Run one pod per combination of values, such as lr=0.1,0.01 or seed=1..5; may be repeated
+    /// Run one pod per combination of values, such as lr=0.1,0.01 or seed=1..5, with each in $NAME and {NAME}; may be repeated
     #[arg(long, value_name = "NAME=VALUES", value_parser = Axis::parse, help_heading = PODS)]
     sweep: Vec<Axis>,
     /// Run at most N pods at once [default: as many as fit]
@@ -54,19 +54,22 @@ pub struct JobArgs {
     /// Retry each failed pod, or a whole gang, up to N times
     #[arg(long, value_name = "N", default_value_t = 0, help_heading = PODS)]
     retries: u16,
+    /// Retry only after this exit code, and fail at once after any other; may be repeated
+    #[arg(long, value_name = "CODE", requires = "retries", value_parser = value_parser!(u8).range(1..), help_heading = PODS)]
+    retry_on: Vec<u8>,
     /// Restart the job if no pod writes to its log, outputs or checkpoint folder for this long, such as 10m; or off
     #[arg(long, value_name = "DURATION", value_parser = hang_timeout, conflicts_with = "stdin", help_heading = PODS)]
     hang_timeout: Option<String>,
     /// Connect standard input; the job ends with this command. Without COMMAND, run a shell
     #[arg(short = 'i', long, conflicts_with_all = ["many", "nodes", "retries"])]
-    stdin: bool,
+    pub stdin: bool,
     /// Allocate a terminal
     #[arg(short, long, requires = "stdin")]
     tty: bool,
     /// Give COMMAND to the image's entrypoint as its arguments
     #[arg(long, requires = "image", conflicts_with = "stdin")]
     args: bool,
-    /// The program and its arguments, passed on unchanged [default: those of the image]
+    /// The program and its arguments, passed on unchanged except for a sweep's {NAME} [default: those of the image]
     #[arg(value_name = "COMMAND", required_unless_present_any = ["stdin", "image"], trailing_var_arg = true)]
     command: Vec<String>,
 }
@@ -120,6 +123,9 @@ pub struct PodArgs {
     /// WorkloadPriorityClass of the job
     #[arg(long, value_name = "NAME", help_heading = PLACE)]
     priority: Option<String>,
+    /// Give the pod `muster` and a credential with which it submits and follows jobs of its namespace
+    #[arg(long, help_heading = VARIABLES)]
+    hub_access: bool,
 }
 
 impl PodArgs {
@@ -151,6 +157,7 @@ impl JobArgs {
             sweep: Vec::new(),
             parallelism: None,
             retries: 0,
+            retry_on: Vec::new(),
             hang_timeout: None,
             stdin: false,
             tty: false,
@@ -161,14 +168,15 @@ impl JobArgs {
 
     /// Refuses flags that no hub would accept.
     pub fn check(&self) -> Result<(), Failure> {
-        sweep::launcher(&self.sweep).map_err(Failure::usage)?;
+        self.launcher()?;
         let mut seen = BTreeSet::new();
-        for name in self.pod.env.iter().map(|(name, _)| name).chain(self.sweep.iter().map(|axis| &axis.name))
+        for name in
+            self.pod.env.iter().map(|(name, _)| name.clone()).chain(self.sweep.iter().map(Axis::variable))
         {
             if name == sweep::INDEX {
                 return Err(Failure::usage(format!("{name} holds the pod's index; choose another name")));
             }
-            if !seen.insert(name) {
+            if !seen.insert(name.clone()) {
                 return Err(Failure::usage(format!("{name} is set twice by --env or --sweep; remove one")));
             }
         }
@@ -200,6 +208,7 @@ impl JobArgs {
             spec["template"]["spec"]["activeDeadlineSeconds"] = json!(time.as_secs());
         }
         self.pod.options.checkpoints.describe_stop(&mut spec);
+        self.limit_retries(&mut spec);
         if facts.is_restricted {
             restrict(&mut spec["template"]["spec"]);
         }
@@ -255,6 +264,41 @@ impl JobArgs {
         let gpus = self.pod.gpus.count.saturating_mul(self.nodes.map_or(1, |sizes| sizes.max));
         matches!(options.place.spot.as_deref(), Some("require" | "prefer"))
             .then(|| super::checkpoints::spot_advice(options.time, gpus))
+    }
+
+    /// Returns a warning if braces look like a sweep's placeholder, but stay as they are.
+    pub fn placeholder_warning(&self) -> Option<String> {
+        let axis =
+            self.fillable_words().iter().find_map(|word| sweep::placeholders::unfilled(&self.sweep, word))?;
+        Some(format!(
+            "--sweep: some braces with {} look like the program's own, so they stay; the value is in ${}",
+            axis.name,
+            axis.variable()
+        ))
+    }
+
+    fn launcher(&self) -> Result<Vec<String>, Failure> {
+        sweep::launcher(&self.sweep, self.fillable_words()).map_err(Failure::usage)
+    }
+
+    /// The array of a batch script is a sweep too, but Slurm gives braces no meaning.
+    fn fillable_words(&self) -> &[String] {
+        let is_batch_script = self.command.iter().any(|word| word.starts_with(OWN_CODE));
+        if is_batch_script { &[] } else { self.command.as_slice() }
+    }
+
+    /// Adds the rule of `--retry-on`. The first matching rule counts, so an interruption is judged before its exit code.
+    fn limit_retries(&self, spec: &mut Value) {
+        if self.retry_on.is_empty() {
+            return;
+        }
+        let interrupted = json!({"action": "Count", "onPodConditions": [{"type": "DisruptionTarget"}]});
+        let mut rules = spec["podFailurePolicy"]["rules"].as_array().cloned().unwrap_or(vec![interrupted]);
+        let action = if spec["backoffLimitPerIndex"].is_null() { "FailJob" } else { "FailIndex" };
+        let codes = BTreeSet::from_iter(&self.retry_on);
+        let others = json!({"containerName": CONTAINER, "operator": "NotIn", "values": codes});
+        rules.push(json!({"action": action, "onExitCodes": others}));
+        spec["podFailurePolicy"] = json!({"rules": rules});
     }
 
     fn uses_entrypoint(&self) -> bool {
@@ -318,6 +362,7 @@ impl JobArgs {
             (annotation::PLACEMENT_SPEC, (!options.is_empty()).then(|| json!(options).to_string())),
             (annotation::SWEEP, (!axes.is_empty()).then(|| json!(axes).to_string())),
             (annotation::MODELS, (!self.pod.model.is_empty()).then(|| self.pod.model.join(","))),
+            (annotation::HUB_ACCESS, self.pod.hub_access.then(|| "true".to_owned())),
             (annotation::WORKDIR, self.pod.workdir.clone()),
             (annotation::SETUP, if self.stdin { None } else { self.pod.setup.clone() }),
         ];
@@ -331,7 +376,7 @@ impl JobArgs {
     }
 
     fn container(&self) -> Result<Value, Failure> {
-        let launcher = sweep::launcher(&self.sweep).map_err(Failure::usage)?;
+        let launcher = self.launcher()?;
         let command: Vec<_> = launcher.iter().chain(&self.command).map(|word| literal(word)).collect();
         let image = self.pod.image.as_deref().unwrap_or(DEFAULT_IMAGE);
         let mut container = json!({"name": CONTAINER, "image": image, "resources": self.resources()});

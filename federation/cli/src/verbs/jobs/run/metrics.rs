@@ -10,6 +10,7 @@ use muster_kubeapi::manifests::indexes::Indexes;
 use serde_json::{Map, Value};
 
 use super::outputs::Outputs;
+use crate::exit::Failure;
 use crate::verbs::data::output_list::index_of;
 use crate::verbs::print::grid::grid;
 use crate::verbs::print::screen::{harmless, warn};
@@ -22,8 +23,32 @@ const CELL_CHARS_MAX: usize = 40;
 
 pub use crate::verbs::follow::ranking::Metrics;
 
-/// Reads all pods' files. One that cannot be read causes a warning.
+/// The fields of one pod's file, or the reason why it cannot be read.
+type Fields = Result<Map<String, Value>, String>;
+
+/// The files of a job's pods.
+#[derive(Default)]
+pub struct Reading {
+    /// Each file with its pod's index.
+    pub files: Vec<(Option<u32>, Fields)>,
+    /// Set if the store went away before all were read.
+    pub outage: Option<Failure>,
+}
+
+/// Reads the files of all indexes. One that cannot be read causes a warning.
 pub async fn read(outputs: &Outputs, exit_codes: &BTreeMap<Option<u32>, i64>) -> Metrics {
+    let mut metrics = Metrics::new();
+    for (index, fields) in read_all(outputs, exit_codes).await.files {
+        match fields {
+            Ok(fields) => metrics.extend(index.map(|index| (index, fields))),
+            Err(problem) => warn(&format!("muster: warning: {}", harmless(&problem))),
+        }
+    }
+    metrics
+}
+
+/// Reads all pods' files.
+pub async fn read_all(outputs: &Outputs, exit_codes: &BTreeMap<Option<u32>, i64>) -> Reading {
     // A later file replaces an earlier one, so that of the outputs counts.
     let kept = outputs.kept.extras.iter().filter(|item| item.part != Some(PodPart::Log));
     let reads = kept
@@ -32,25 +57,24 @@ pub async fn read(outputs: &Outputs, exit_codes: &BTreeMap<Option<u32>, i64>) ->
         .filter(|item| item.exit_code == Some(0) || exit_codes.get(&index_of(item)) != Some(&0))
         .map(|item| async move { (item, read_one(&outputs.client, &item.tree.name, Path::new("")).await) });
     let mut reads = stream::iter(reads).buffered(PARALLEL);
-    let mut metrics = Metrics::new();
+    let mut reading = Reading::default();
     while let Some((item, result)) = reads.next().await {
-        let pod = harmless(&item.pod);
-        match result {
-            Ok(None) => {}
-            Ok(Some(bytes)) => match parse(&bytes) {
-                Some(fields) => metrics.extend(index_of(item).map(|index| (index, fields))),
-                None => warn(&format!("muster: warning: {FILE} of pod {pod} is not a JSON object")),
-            },
-            Err(error) => {
-                warn(&format!("muster: warning: {FILE} of pod {pod}: {}", harmless(&error.to_string())));
-                // Each further read would wait out the same outage.
-                if matches!(error, Error::Unavailable(_)) {
-                    break;
-                }
+        let pod = &item.pod;
+        let fields = match &result {
+            Ok(None) => continue,
+            Ok(Some(bytes)) => {
+                parse(bytes).ok_or_else(|| format!("{FILE} of pod {pod} is not a JSON object"))
             }
+            Err(error) => Err(format!("{FILE} of pod {pod}: {error}")),
+        };
+        reading.files.push((index_of(item), fields));
+        // Each further read would wait out the same outage.
+        if let Err(error @ Error::Unavailable(_)) = result {
+            reading.outage = Some(error.into());
+            break;
         }
     }
-    metrics
+    reading
 }
 
 /// Returns the file in a folder of one stored tree.

@@ -28,7 +28,7 @@ const STREAMS_MAX: usize = 32;
 /// A longer log may have lost its start to rotation, so it is resumed by time instead of by position.
 const REREAD_BYTES_MAX: usize = 1 << 20;
 /// Longest wait for the pods' final states, which members report separately from the job's end.
-const SETTLE_MAX: Duration = Duration::from_secs(10);
+pub const SETTLE_MAX: Duration = Duration::from_secs(10);
 /// Time without a running pod after which the reason is printed.
 const EXPLAIN_AFTER: Duration = Duration::from_secs(2);
 /// The same for the upload of outputs, which follows many pods and is usually short.
@@ -102,7 +102,7 @@ async fn tell_setbacks(job: &TrackedJob, told: &mut Told) {
 }
 
 /// Whether the list shows the end of every pod that the job's status counts.
-fn is_final(list: &Value, status: &Value) -> bool {
+pub fn is_final(list: &Value, status: &Value) -> bool {
     [("Succeeded", "succeeded"), ("Failed", "failed")]
         .iter()
         .all(|(phase, field)| count_in_phase(list, phase) >= status[field].as_u64().unwrap_or(0))

@@ -7,11 +7,14 @@ use muster_kubeapi::manifests::retry;
 use muster_model::annotation;
 use serde_json::{Value, json};
 
+use super::labels::LabelArgs;
+use super::report::Reporter;
 use crate::exit::{Exit, Failure};
 use crate::system::now;
 use crate::verbs::follow::tracked_job::{Outcome, TrackedJob, outcome};
 use crate::verbs::input::pick::{JobName, WORK};
 use crate::verbs::jobs::workdir;
+use crate::verbs::print::output::DataFormat;
 use crate::verbs::print::screen::warn;
 use crate::verbs::requests::hub::HubArgs;
 
@@ -31,12 +34,27 @@ pub struct RetryArgs {
     /// Print the new job's name and return at once
     #[arg(short, long)]
     detach: bool,
+    /// Print each index's result in this format, and logs to standard error
+    #[arg(short = 'o', long, value_enum)]
+    format: Option<DataFormat>,
+    #[command(flatten)]
+    labels: LabelArgs,
     #[command(flatten)]
     hub: HubArgs,
 }
 
 /// Submits the new Job and follows it.
 pub async fn run(args: RetryArgs) -> anyhow::Result<Exit> {
+    let reporter = Reporter::start(args.format);
+    let job = reporter.or_refuse(Box::pin(submit(&args)).await)?;
+    if args.detach {
+        reporter.announce(&job)?;
+        return super::detach(&job);
+    }
+    Box::pin(super::attend(job, &super::Delivery { folder: args.output, sort: None, reporter })).await
+}
+
+async fn submit(args: &RetryArgs) -> anyhow::Result<TrackedJob> {
     let mut api = args.hub.api()?;
     let name = JobName::parse(&args.job, &api.namespace);
     if name.kind != WORK[0] || name.name.is_empty() {
@@ -44,7 +62,7 @@ pub async fn run(args: RetryArgs) -> anyhow::Result<Exit> {
     }
     api.namespace.clone_from(&name.namespace);
     let TrackedJob { api, name, object } = TrackedJob::find(api, name).await?;
-    let new_name = args.name.unwrap_or_else(|| retry::next_name(&name.name));
+    let new_name = args.name.clone().unwrap_or_else(|| retry::next_name(&name.name));
     let mut manifest =
         manifest(&object, &new_name).map_err(|failure| failure.about(&format!("job {}", name.name)))?;
     if retry::remove_past_deadline(&mut manifest, now()) {
@@ -56,13 +74,10 @@ pub async fn run(args: RetryArgs) -> anyhow::Result<Exit> {
     if args.output.is_some() {
         manifest["metadata"]["annotations"][annotation::OUTPUTS] = json!("true");
     }
+    args.labels.add_to(&mut manifest);
     workdir::check_hub(&api, &manifest).await?;
     super::prepare_folder(args.output.as_deref())?;
-    let job = super::Submission { manifest, secret: None, has_own_image: false }.create(api).await?;
-    if args.detach {
-        return super::detach(&job);
-    }
-    Box::pin(super::attend(job, &super::Delivery { folder: args.output, sort: None })).await
+    Ok(super::Submission { manifest, secret: None, has_own_image: false }.create(api).await?)
 }
 
 fn manifest(job: &Value, name: &str) -> Result<Value, Failure> {

@@ -177,7 +177,7 @@ fn unsuccessful_warning<'a>(items: impl Iterator<Item = &'a PodOutput>) -> Optio
 }
 
 /// Returns the outputs to fetch, each with its folder below the target.
-fn targets<'a>(
+pub(super) fn targets<'a>(
     items: &'a [PodOutput],
     indexes: &Indexes,
     is_single: bool,
