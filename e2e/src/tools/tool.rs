@@ -50,6 +50,8 @@ pub enum Tool {
     Sdks,
     /// Python with the SDK of Kubeflow Pipelines, in an environment like Ray's.
     Kfp,
+    /// Python with pytest, submitit, Hydra and Optuna.
+    Pytest,
     /// Python with `openapi-python-client`.
     Generator,
     /// Follows the logs of several pods.
@@ -104,6 +106,7 @@ impl Tool {
             Tool::PythonClient => "python-client",
             Tool::Sdks => "sdks",
             Tool::Kfp => "kfp",
+            Tool::Pytest => "pytest",
             Tool::Generator => "generator",
             Tool::Stern => "stern",
             Tool::K9s => "k9s",
