@@ -1,5 +1,7 @@
 """A connection to the Kubernetes API of a server on loopback, and builders of RBAC objects."""
-import http.client, json, ssl
+import http.client
+import json
+import ssl
 from pathlib import Path
 
 RBAC = "rbac.authorization.k8s.io"

@@ -1,5 +1,13 @@
 """A real Kueue with its own API server and etcd, on loopback."""
-import base64, contextlib, http.client, json, socket, ssl, subprocess, tempfile, time
+import base64
+import contextlib
+import http.client
+import json
+import socket
+import ssl
+import subprocess
+import tempfile
+import time
 from pathlib import Path
 
 OBJECTS = "/apis/kueue.x-k8s.io/v1beta2"

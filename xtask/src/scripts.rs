@@ -1,6 +1,6 @@
 //! `cargo xtask scripts`: the linters for Python and shell files, and the type checker for Python outside tests.
 //!
-//! Files that are older than this check are listed in `scripts/exempt.txt`. That list only shrinks.
+//! Shell files that are older than this check are listed in `scripts/exempt.txt`. That list only shrinks.
 
 use std::path::Path;
 use std::process::{Command, ExitCode};
@@ -12,6 +12,8 @@ use crate::tools::{self, Tool};
 use crate::workspace::Workspace;
 
 const EXEMPT: &str = include_str!("scripts/exempt.txt");
+/// The package supports the oldest Python that `pyproject.toml` names.
+const OLDEST_PYTHON: &str = "per-file-target-version = {'python/**' = 'py39'}";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Language {
@@ -39,7 +41,7 @@ const LINTERS: [Linter; 3] = [
     },
     Linter {
         tool: tools::RUFF,
-        arguments: &["check", "--no-cache", "--isolated"],
+        arguments: &["check", "--no-cache", "--isolated", "--config", OLDEST_PYTHON],
         language: Language::Python,
         checks_tests: true,
         planted: "print(undefined)\n",
@@ -81,6 +83,9 @@ pub fn run(workspace: &Workspace) -> anyhow::Result<ExitCode> {
             continue;
         }
         let mut command = linter.command()?;
+        if linter.tool.name == tools::MYPY.name {
+            resolve_imports(&mut command, workspace)?;
+        }
         command.args(&own).current_dir(workspace.root());
         let name = format!("{}, {} files", linter.tool.name, own.len());
         steps.command(&name, &mut command, "Fix the reported problems.")?;
@@ -108,6 +113,19 @@ impl Linter {
         ensure!(output.status.code() == Some(1), "{} misses a planted mistake: {output:?}", self.tool.name);
         Ok(())
     }
+}
+
+/// Shows mypy the package and the libraries that its plugins extend. It checks no call into a module that it cannot find.
+fn resolve_imports(mypy: &mut Command, workspace: &Workspace) -> anyhow::Result<()> {
+    let built = Command::new(workspace.root().join("e2e/kube/build")).args(["--cache", "pytest"]).output()?;
+    ensure!(
+        built.status.success(),
+        "cannot install the Python libraries: {}",
+        String::from_utf8_lossy(&built.stderr)
+    );
+    mypy.arg("--python-executable").arg(String::from_utf8(built.stdout)?.trim_end());
+    mypy.env("MYPYPATH", "python");
+    Ok(())
 }
 
 /// Recognises a script by its extension or its first line.

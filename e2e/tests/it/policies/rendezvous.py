@@ -7,7 +7,7 @@ rank, world = int(os.environ["RANK"]), int(os.environ["WORLD_SIZE"])
 master = (os.environ["MASTER_ADDR"], int(os.environ["MASTER_PORT"]))
 peers = os.environ["MUSTER_PEERS"].split(",")
 assert rank == int(os.environ["JOB_COMPLETION_INDEX"]) and world == len(peers), peers
-assert peers[0] == "%s:%d" % master and os.environ["LOCAL_RANK"] == "0"
+assert peers[0] == f"{master[0]}:{master[1]}" and os.environ["LOCAL_RANK"] == "0"
 deadline = time.monotonic() + 30
 
 
@@ -56,4 +56,4 @@ else:
     connection.sendall(b"%d\n" % (rank + 1))
     total = int(connection.makefile().readline())
 assert total == world * (world + 1) // 2, total
-print("rank %d of %d at %s: sum %d" % (rank, world, peers[rank], total))
+print(f"rank {rank} of {world} at {peers[rank]}: sum {total}")
