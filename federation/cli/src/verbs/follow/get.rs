@@ -36,6 +36,9 @@ pub struct GetArgs {
     /// Keep running and print changes
     #[arg(short, long)]
     watch: bool,
+    /// With -o json or yaml, wrap each object in an event whose type is ADDED, MODIFIED or DELETED
+    #[arg(long, requires = "watch")]
+    output_watch_events: bool,
     /// Output format of the objects
     #[arg(short, long, value_enum)]
     output: Option<Format>,
@@ -87,6 +90,11 @@ impl Listing {
 
 /// Prints the requested objects.
 pub async fn run(args: GetArgs) -> anyhow::Result<Exit> {
+    if args.output_watch_events && !matches!(args.output, Some(Format::Json | Format::Yaml)) {
+        return Err(
+            Failure::usage("--output-watch-events: events are objects; add -o json or -o yaml").into()
+        );
+    }
     let api = args.hub.api()?;
     let kinds = Kinds::ask(&api).await?;
     let picks = Pick::parse(&kinds, &args.what)?;
@@ -95,7 +103,7 @@ pub async fn run(args: GetArgs) -> anyhow::Result<Exit> {
         let [listing] = listings.as_slice() else {
             return Err(Failure::usage("--watch: one kind, and one name at most").into());
         };
-        return watch::run(&api, listing).await;
+        return watch::run(&api, listing, args.output_watch_events).await;
     }
     if listings[0].is_table() { tables(&api, &listings).await } else { objects(&api, &listings).await }
 }

@@ -1,7 +1,7 @@
 //! `muster get -w`: lists objects, then prints changes until Ctrl-C.
 
 use http::{Method, StatusCode};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{Listing, nothing, paint_status};
 use crate::client::Api;
@@ -13,14 +13,18 @@ use crate::verbs::print::server_table::ServerTable;
 use crate::verbs::requests::stream::{self, Lines};
 
 /// Prints a list and then each change. Only an error ends it.
-pub async fn run(api: &Api, listing: &Listing) -> anyhow::Result<Exit> {
-    let mut printer = Printer { listing, server: None, widths: Widths::default() };
+pub async fn run(api: &Api, listing: &Listing, shows_events: bool) -> anyhow::Result<Exit> {
+    let mut printer = Printer { listing, shows_events, server: None, widths: Widths::default() };
     loop {
         let mut list =
             api.request_as(Method::GET, &listing.path([]), listing.accept(), None).await?.json()?;
         let mut version = list["metadata"]["resourceVersion"].as_str().unwrap_or_default().to_owned();
         printer.print_list(&mut list)?;
         while follow(api, listing, &mut version, &mut printer).await? == Ended::ByTime {}
+        // A new list would hide the deletions since the last event.
+        if shows_events {
+            return Err(Failure::negative("the watch has missed events; run the command again").into());
+        }
     }
 }
 
@@ -66,7 +70,7 @@ async fn follow(
                 .into());
             }
             "BOOKMARK" => {}
-            _ => printer.print(object)?,
+            change => printer.print_event(change, object)?,
         }
         if let Some(seen) = version_of(object) {
             *version = seen;
@@ -89,6 +93,8 @@ fn version_of(object: &Value) -> Option<String> {
 /// Prints objects in the requested format, keeping table columns stable between updates.
 struct Printer<'a> {
     listing: &'a Listing,
+    /// Whether each object is wrapped in its event.
+    shows_events: bool,
     server: Option<ServerTable>,
     widths: Widths,
 }
@@ -102,9 +108,16 @@ impl Printer<'_> {
             return self.print(list);
         }
         if self.listing.name.is_some() {
-            return self.print(list);
+            return self.print_event("ADDED", list);
         }
-        output::items(&self.listing.kind, list).iter().try_for_each(|item| self.print(item))
+        output::items(&self.listing.kind, list).iter().try_for_each(|item| self.print_event("ADDED", item))
+    }
+
+    fn print_event(&mut self, change: &str, object: &Value) -> anyhow::Result<()> {
+        if self.shows_events {
+            return self.print(&json!({"type": change, "object": object}));
+        }
+        self.print(object)
     }
 
     fn print(&mut self, object: &Value) -> anyhow::Result<()> {
