@@ -45,6 +45,9 @@ impl WritePacks for Nowhere {
 
 /// Fails if the object depends on its files, and the hub would ignore them.
 pub async fn check_hub(api: &Api, object: &Value) -> Result<(), Failure> {
+    if object["metadata"]["annotations"][annotation::HUB_ACCESS] == "true" {
+        return files::require_hub_access(api).await;
+    }
     let annotations = annotations_pointer(object).and_then(|pointer| object.pointer(pointer));
     if annotations.is_some_and(|annotations| annotations[annotation::CHECKPOINT_DIR].is_string()) {
         return files::require_route(api, routes::CHECKPOINTS.path, "checkpoint folders").await;
@@ -60,6 +63,9 @@ pub async fn send(api: &Api, object: &mut Value, base: &Path, names: &Names<'_>)
     let mut api = api.clone();
     if let Some(namespace) = object["metadata"]["namespace"].as_str() {
         namespace.clone_into(&mut api.namespace);
+    }
+    if !names.attached.is_empty() && local_path(object).is_none() {
+        return Err(Failure::usage("--attach: a stored working folder cannot change; give --workdir a path"));
     }
     let Some(annotation) = local_path(object) else { return Ok(()) };
     let folder = folder_of(annotation, base);
