@@ -1,0 +1,186 @@
+"""The executor's interface, which is that of the standard library."""
+
+from __future__ import annotations
+
+import concurrent.futures
+import operator
+import os
+import sys
+import time
+import weakref
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from types import TracebackType
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from muster._command import log
+from muster._executor.code import Sender, dumps
+from muster._executor.dispatcher import Dispatcher
+from muster._executor.progress import chunks
+from muster._executor.task import Task
+from muster._job import Job
+from muster._options import PodOptions, RunOptions, StrPath, flags, hub_options, word
+
+if TYPE_CHECKING:
+    from typing_extensions import ParamSpec, Unpack
+
+    P = ParamSpec("P")
+
+T = TypeVar("T")
+_Call = tuple[tuple[Any, ...], dict[str, Any]]
+
+
+class Executor(concurrent.futures.Executor):
+    """Runs functions in pods, as `ProcessPoolExecutor` runs them in processes.
+
+    At most `max_workers` pods run at once; by default, as many as fit. Each pod calls `initializer(*initargs)` first.
+    `python` is the pods' interpreter, or a command such as `["uv", "run", "python"]`. The names of the Jobs begin with
+    `name`. The other keywords are the flags of `muster run` that describe a pod.
+    """
+
+    def __init__(
+        self,
+        max_workers: int | None = None,
+        *,
+        initializer: Callable[..., object] | None = None,
+        initargs: Iterable[object] = (),
+        python: StrPath | Sequence[str] = "python3",
+        name: str = "pool",
+        **options: Unpack[PodOptions],
+    ) -> None:
+        if max_workers is not None and operator.index(max_workers) < 1:
+            raise ValueError("max_workers must be greater than 0")
+        if initializer is not None and not callable(initializer):
+            raise TypeError("initializer must be a callable")
+        _check_keywords(options)
+        command = [word(python)] if isinstance(python, (str, os.PathLike)) else list(python)
+        hub = hub_options(options)
+        sender = Sender(command, dumps((initializer, tuple(initargs))), {**options, **hub})
+        self._max_workers = max_workers
+        self._last_function = b""
+        self._dispatcher = Dispatcher(sender, name, max_workers, flags(hub))
+        weakref.finalize(self, self._dispatcher.close)
+
+    @property
+    def jobs(self) -> list[Job]:
+        """The Jobs that were created so far, with their logs, files and costs."""
+        return list(self._dispatcher.jobs)
+
+    def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> concurrent.futures.Future[T]:
+        """Run one call in a pod of its own. The function and its arguments are copied now."""
+        tasks = self._tasks(fn, [[(args, kwargs)]], group=None)
+        self._dispatcher.add(tasks)
+        return tasks[0]
+
+    def map(
+        self,
+        fn: Callable[..., T],
+        *iterables: Iterable[Any],
+        timeout: float | None = None,
+        chunksize: int | None = None,
+    ) -> Iterator[T]:
+        """Run the function on all items as an Indexed Job, and yield the results in order.
+
+        Each pod takes `chunksize` items. By default, `max_workers` pods share them evenly, or else each has its own pod.
+        The remaining pods are stopped when the iterator raises an exception or is closed.
+        """
+        if chunksize is not None and chunksize < 1:
+            raise ValueError("chunksize must be at least 1")
+        deadline = None if timeout is None else time.monotonic() + timeout
+        calls: list[_Call] = [(args, {}) for args in zip(*iterables)]
+        parts = chunks(len(calls), chunksize=chunksize, max_workers=self._max_workers)
+        group = _Map()
+        if not parts:
+            return group.in_order(deque(), deadline)
+        tasks = self._tasks(fn, [calls[part] for part in parts], group)
+        self._dispatcher.add(tasks)
+        for task in tasks:
+            task.add_done_callback(group.warn_if_unread)
+        return group.in_order(deque(tasks), deadline)
+
+    def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
+        """Take no more calls. `cancel_futures` cancels those that have no pod yet, and `wait` waits for the others."""
+        self._dispatcher.shutdown(wait=wait, cancel_futures=cancel_futures)
+
+    def terminate_workers(self) -> None:
+        """Shut down, stop all pods, and cancel their futures."""
+        self._dispatcher.terminate()
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
+        # The terminal sends Ctrl-C to the workers of a process pool too, but it cannot reach pods.
+        if _is_interrupt(error):
+            self.terminate_workers()
+        else:
+            self.shutdown()
+
+    def _tasks(self, fn: object, parts: list[list[_Call]], group: object) -> list[Task]:
+        """Pickle the calls of each pod. As in a process pool, a failure to do so becomes the future's exception."""
+        tasks = []
+        try:
+            function = self._pickle_function(fn)
+            for calls in parts:
+                tasks.append(Task(function, dumps(calls), group))
+        except Exception as error:  # noqa: BLE001
+            if sys.version_info >= (3, 11):
+                error.add_note(
+                    "muster.Executor pickles the function, the globals that it uses, and its arguments; "
+                    "create locks, files and connections inside the function or the initializer"
+                )
+            failed = Task(b"", b"", group)
+            failed.settle([], error)
+            # No pod starts for a `map` that is known to fail.
+            return [failed]
+        return tasks
+
+    def _pickle_function(self, fn: object) -> bytes:
+        """Keep only one copy of a function that is submitted again and again. Its globals may be large."""
+        function = dumps(fn)
+        last = self._last_function
+        if function == last:
+            return last
+        self._last_function = function
+        return function
+
+
+class _Map:
+    """One call of `map`."""
+
+    def __init__(self) -> None:
+        self._needs_warning = True
+
+    def warn_if_unread(self, task: concurrent.futures.Future[Any]) -> None:
+        """A failure skips the rest of its chunk. A program that maps only for side effects would never learn that."""
+        if self._needs_warning and not task.cancelled() and task.exception() is not None:
+            self._needs_warning = False
+            log.warning("muster: map has failed, and may have skipped items: %r", task.exception())
+
+    def in_order(self, tasks: deque[Task], deadline: float | None) -> Iterator[Any]:
+        """Yield the results, and keep none that was read."""
+        self._needs_warning = False
+        try:
+            while tasks:
+                timeout = None if deadline is None else deadline - time.monotonic()
+                if tasks[0].exception(timeout) is not None:
+                    yield from tasks[0].values_before_error
+                yield from tasks.popleft().result()
+        finally:
+            # Nobody can read these results any more, and their pods cost money.
+            for task in tasks:
+                task.abandon()
+
+
+def _check_keywords(options: PodOptions) -> None:
+    for keyword in options:
+        if keyword in RunOptions.__annotations__ and keyword not in PodOptions.__annotations__:
+            raise TypeError(f"unexpected keyword {keyword!r}; an executor shapes its Jobs by max_workers and chunksize")
+    flags(options)
+
+
+def _is_interrupt(error: BaseException | None) -> bool:
+    # `asyncio.run` turns Ctrl-C into a cancellation. Importing asyncio here would slow the start of every pod.
+    asyncio = sys.modules.get("asyncio")
+    if asyncio is not None and isinstance(error, asyncio.CancelledError):
+        return True
+    return isinstance(error, KeyboardInterrupt)
