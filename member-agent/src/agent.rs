@@ -128,7 +128,7 @@ async fn work(config: AgentConfig, metrics: Metrics, shutdown: CancellationToken
     let data_folder = DataFolder::of_state(folder.path()).with_context(unusable)?;
     let (capacity, gpus) = tokio::select! {
         biased;
-        found = found(&*backend, &folder, &data_folder, &member, &config) => found.with_context(unusable)?,
+        found = found(&*backend, &folder, &data_folder, &member, &addresses, &config) => found.with_context(unusable)?,
         // If the member is still unreachable after the grace period, exit without touching it.
         () = after(&shutdown, SHUTDOWN_GRACE) => return Err(anyhow!("stopped before the member's cluster answered")),
     };
@@ -143,7 +143,8 @@ async fn work(config: AgentConfig, metrics: Metrics, shutdown: CancellationToken
     let files = Files::new(&config, data_folder, backend.clone(), store, &events);
     let trees = files.trees.clone();
     let (dataset_task, datasets) = Datasets::new(trees.clone(), member.clone(), events.clone());
-    let pods = Pods::new(backend.clone(), trees, &config, gpus.names(), events.clone(), look.clone());
+    let names = gpus.names();
+    let pods = Pods::new(backend.clone(), trees, &config, &addresses, names, events.clone(), look.clone());
     let mut gpus = GpuWatch::new(capacity.clone(), gpus, folder.path());
     let source = source.unwrap_or_else(|| Source::of_machine(capacity.gpu_source, gpus.gpus(), &config));
     let measuring = Measuring::start(source, &config, metrics, events.clone());

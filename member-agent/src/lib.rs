@@ -26,6 +26,7 @@ mod faults;
 mod gpu_count;
 mod gpu_use;
 mod gpu_watch;
+mod hub_access;
 mod hub_addresses;
 mod hub_calls;
 mod identity;

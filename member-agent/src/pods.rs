@@ -27,6 +27,8 @@ use tracing::Instrument;
 
 use crate::data::Trees;
 use crate::events::{Events, News};
+use crate::hub_access;
+use crate::hub_addresses::HubAddresses;
 use crate::mirror::{PodDetail, name_on_cluster, node_name};
 use crate::pod_defaults::PodDefaults;
 use crate::pod_spec::{grant, spec};
@@ -48,6 +50,7 @@ pub(crate) struct Pods {
     backend: Arc<dyn Backend>,
     trees: Trees,
     member: MemberName,
+    hub: HubAddresses,
     site: Arc<BTreeMap<String, String>>,
     pub(crate) gpus: GpuNames,
     pins_cpus: bool,
@@ -66,6 +69,7 @@ impl Pods {
         backend: Arc<dyn Backend>,
         trees: Trees,
         config: &crate::AgentConfig,
+        hub: &HubAddresses,
         gpus: GpuNames,
         events: Events,
         look: Arc<Notify>,
@@ -82,6 +86,7 @@ impl Pods {
             backend,
             trees,
             member,
+            hub: hub.clone(),
             site,
             gpus,
             ids,
@@ -125,6 +130,9 @@ impl Pods {
         match spec(start, id, documents, &self.gpus, node, self.trees.cache.root()) {
             Ok(mut spec) => {
                 spec.gpu_access = self.gpus.access(&start.gpus, self.pins_cpus);
+                if start.attempt.spec.rules.delegation.is_some() {
+                    hub_access::add_variables(&mut spec.template, start.id.epoch, &self.hub.all());
+                }
                 let defaults = PodDefaults::new(self.site.clone(), &self.member, start);
                 self.call(start.id, Call::Defaults(defaults));
                 self.call(start.id, Call::Start(Box::new(spec)));

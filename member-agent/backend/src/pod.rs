@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use muster_model::{DurationMs, GpuModel, Outputs, Resources, annotation, label};
+use muster_model::{DurationMs, GpuModel, Outputs, Resources, annotation, label, variable};
 use muster_pod::Template;
 use muster_shim::deadline::FenceGrant;
 use muster_shim::protocol::StopReason;
@@ -126,6 +126,11 @@ impl PodSpec {
     /// Whether a user created it as a Pod. The pods of other jobs have a suffix after the job's name.
     pub fn is_bare(&self) -> bool {
         self.identity.name == self.identity.job
+    }
+
+    /// Whether its program has a token for the hub, and so needs `muster`.
+    pub fn has_hub_access(&self) -> bool {
+        self.view().program().sets(variable::HUB_TOKEN)
     }
 
     /// Whether it gets `PORT` and its probes on every backend.

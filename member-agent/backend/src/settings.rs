@@ -9,4 +9,6 @@ pub struct SiteSettings {
     /// The variables that each pod gets.
     pub env: BTreeMap<String, String>,
     pub team_cache: TeamCache,
+    /// Whether pods reach the hub, if the member's entry says so.
+    pub hub_access: Option<bool>,
 }

@@ -31,6 +31,7 @@ mod limits;
 mod listeners;
 mod look;
 mod observation;
+mod own_command;
 mod ports;
 mod probe_checks;
 mod probers;

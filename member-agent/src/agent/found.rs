@@ -15,6 +15,8 @@ use muster_model::{
 use crate::config::AgentConfig;
 use crate::data::{DataFolder, disk_name};
 use crate::events::{Events, News};
+use crate::hub_access::AgentRoute;
+use crate::hub_addresses::HubAddresses;
 use crate::inventory::capacity;
 use crate::state_folder::StateFolder;
 
@@ -42,6 +44,7 @@ pub(super) async fn found(
     folder: &StateFolder,
     data: &DataFolder,
     member: &MemberName,
+    hub: &HubAddresses,
     config: &AgentConfig,
 ) -> anyhow::Result<(CapacityChange, MachineGpus)> {
     let boot = backend.boot(folder.path()).await?;
@@ -64,6 +67,8 @@ pub(super) async fn found(
     // A simulated member reports nothing, so that the backend in its Cluster counts.
     let own = with_processor(backend.capabilities(), config);
     let own = own.with(Capability::Modules, modules::has_modules(own, &config.settings).await);
+    let route = AgentRoute::to(&hub.all());
+    let own = own.with(Capability::HubAccess, route.serves_pods(own, &config.settings.site));
     known.capabilities = Added(own.with(Capability::CleanUp, own != Capabilities::default()));
     Ok((known, gpus))
 }

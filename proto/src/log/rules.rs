@@ -1,7 +1,7 @@
 //! The rules of a job and its failures by index. The agent stream carries them in the same form.
 
 use muster_model::{
-    ApartRule, Chain, CheckpointLayout, ConditionPattern, Dependency, DependencyStage, ExitCodes,
+    ApartRule, Chain, CheckpointLayout, ConditionPattern, Delegation, Dependency, DependencyStage, ExitCodes,
     FailureAction, FailurePattern, FailureRule, GangSizes, IndexFailures, InputFiles, JobInput, JobRules,
     Serving, SpreadRule, SuccessRule, Until, WrittenStatus,
 };
@@ -24,6 +24,7 @@ durable_structs! {
     Serving => Serving { deployment: deployment, spot: spot, apart: apart added, links_ports: links_ports added, spread: spread added }
     SpreadRule => SpreadRule { apart: apart required, is_required: is_required, min_domains: min_domains }
     ApartRule => ApartRule { topology_key: topology_key, max_skew: max_skew, group: group }
+    Delegation => Delegation { user: user, groups: groups, source: source, ends: ends_ms, depth: depth }
     GangSizes => GangSizes { min: min, max: max }
     SuccessRule => SuccessRule { indexes: indexes, count: count }
     Chain => Chain { after: after, inputs: inputs, output_bytes: output_bytes, readers: readers }
@@ -89,6 +90,7 @@ impl Durable for JobRules {
             hang_timeout_ms: self.hang_timeout.form(),
             sizes: self.sizes.form(),
             chain: self.chain.form(),
+            delegation: self.delegation.form(),
         })
     }
 
@@ -113,6 +115,7 @@ impl Durable for JobRules {
             hang_timeout: value("hang_timeout_ms", form.hang_timeout_ms)?,
             sizes: value("sizes", form.sizes)?,
             chain: value("chain", form.chain)?,
+            delegation: value("delegation", form.delegation)?,
         })
     }
 }

@@ -65,6 +65,8 @@ impl Document {
         json!({
             "openapi": "3.1.0",
             "info": {"title": "Muster", "version": env!("CARGO_PKG_VERSION"), "description": DESCRIPTION},
+            // Clients look here for the features that came without a route.
+            "x-features": ["hubAccess"],
             "paths": self.paths,
             "components": {
                 "schemas": schemas,

@@ -94,6 +94,7 @@ pub use jobs::child_jobs::{
     ChildSuccess, PodLabel, PodNetwork, StartAfter,
 };
 pub use jobs::constraints::{BatchDemands, Constraints, Demands, NodeAffinity, node_keys};
+pub use jobs::delegation::Delegation;
 pub use jobs::end_cause::EndCause;
 pub use jobs::finish::{Finish, FinishReason, WrittenStatus};
 pub use jobs::gang_sizes::GangSizes;

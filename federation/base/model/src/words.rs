@@ -44,6 +44,7 @@ words! {
         Arm64: "arm64",
         SharedRoot: "sharedRoot",
         Modules: "modules",
+        HubAccess: "hubAccess",
     }
     CostKind {
         Compute: "compute",

@@ -31,7 +31,8 @@ const ADDRESSES_MAX: usize = 16;
 /// The list of one cluster in a kubeconfig file.
 #[derive(Clone, Debug)]
 pub struct AddressList {
-    file: PathBuf,
+    /// `None` in a pod with hub access, whose list comes from its agent.
+    file: Option<PathBuf>,
     cluster: String,
     /// The list as the file had it. Empty without the extension.
     written: String,
@@ -51,11 +52,24 @@ impl AddressList {
         let hub = [cluster.server.as_deref()?.as_bytes(), written.as_bytes(), ca].join(&b'\n');
         let cache_name = BASE64_URL_SAFE_NO_PAD.encode(digest(&SHA256, &hub));
         let cache = cache_folder().map(|folder| folder.join(cache_name));
-        Some(AddressList { file: file.to_owned(), cluster: name.to_owned(), written, cache })
+        Some(AddressList { file: Some(file.to_owned()), cluster: name.to_owned(), written, cache })
+    }
+
+    /// Creates the list of a pod from URLs that are separated by commas.
+    pub(super) fn of_pod(urls: String) -> AddressList {
+        AddressList { file: None, cluster: String::new(), written: urls, cache: None }
+    }
+
+    pub(super) fn is_of_pod(&self) -> bool {
+        self.file.is_none()
     }
 
     /// Returns the server, followed by the known replicas behind it.
     pub fn load(&self, server: &str) -> Vec<String> {
+        // An agent may reach a remote hub by a tunnel on its loopback, so none of its addresses is left out.
+        if self.is_of_pod() {
+            return self.written.split(',').take(ADDRESSES_MAX).map(str::to_owned).collect();
+        }
         let cached = self.cache.as_ref().and_then(|cache| fs::read_to_string(cache).ok());
         let mut listed = cached.as_deref().unwrap_or(&self.written).split(',');
         // An edited server may be another hub with the same authority, such as a restored copy.
@@ -79,7 +93,8 @@ impl AddressList {
     }
 
     fn save_in_kubeconfig(&self, list: &str) -> anyhow::Result<()> {
-        let file = self.file.canonicalize()?;
+        let named = self.file.as_ref().context("a pod has no kubeconfig")?;
+        let file = named.canonicalize()?;
         let metadata = file.metadata()?;
         ensure!(is_replaceable(&metadata), "the file is read-only or shared");
         let before = fs::read_to_string(&file)?;
@@ -88,7 +103,7 @@ impl AddressList {
         draft.as_file().set_permissions(metadata.permissions())?;
 
         // kubectl takes the same lock, and fails if it exists. It is therefore held only around the rename.
-        let mut lock = self.file.clone().into_os_string();
+        let mut lock = named.clone().into_os_string();
         lock.push(".lock");
         File::create_new(&lock)?;
         let is_unchanged = fs::read_to_string(&file).is_ok_and(|now| now == before);

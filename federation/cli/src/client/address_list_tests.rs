@@ -21,7 +21,11 @@ fn list_in(folder: &Path) -> AddressList {
     fs::write(&file, TEXT).unwrap();
     fs::set_permissions(&file, fs::Permissions::from_mode(0o644)).unwrap();
     let cache = Some(folder.join("cache/list"));
-    AddressList { file, cluster: "hub".to_owned(), written: SERVER.to_owned(), cache }
+    AddressList { file: Some(file), cluster: "hub".to_owned(), written: SERVER.to_owned(), cache }
+}
+
+fn file_of(list: &AddressList) -> &Path {
+    list.file.as_deref().unwrap()
 }
 
 fn newer() -> Vec<String> {
@@ -33,12 +37,12 @@ fn comments_links_and_the_mode_outlast_an_update() {
     let folder = tempfile::tempdir().unwrap();
     let list = list_in(folder.path());
     let real = folder.path().join("real");
-    fs::rename(&list.file, &real).unwrap();
-    symlink(&real, &list.file).unwrap();
+    fs::rename(file_of(&list), &real).unwrap();
+    symlink(&real, file_of(&list)).unwrap();
     list.save(&newer()).unwrap();
     assert_eq!(fs::read_to_string(&real).unwrap(), format!("{},https://[fd00::2]:1\n", TEXT.trim_end()));
     assert_eq!(real.metadata().unwrap().mode() & 0o777, 0o644);
-    assert!(list.file.is_symlink());
+    assert!(file_of(&list).is_symlink());
     assert_eq!(folder.path().read_dir().unwrap().count(), 2, "no lock, draft or cache is left");
 }
 
@@ -55,10 +59,10 @@ fn the_cache_has_the_list_of_a_file_that_must_stay() {
     for obstacle in obstacles {
         let folder = tempfile::tempdir().unwrap();
         let list = list_in(folder.path());
-        obstacle(&list.file).unwrap();
-        let before = fs::read_to_string(&list.file).unwrap();
+        obstacle(file_of(&list)).unwrap();
+        let before = fs::read_to_string(file_of(&list)).unwrap();
         list.save(&newer()).unwrap();
-        assert_eq!(fs::read_to_string(&list.file).unwrap(), before);
+        assert_eq!(fs::read_to_string(file_of(&list)).unwrap(), before);
         assert_eq!(list.load(SERVER), newer());
     }
 }

@@ -292,8 +292,12 @@ impl Reply {
     pub fn failure(&self) -> Failure {
         let status: Value = serde_json::from_slice(&self.body).unwrap_or_default();
         let message = status["message"].as_str().map_or_else(|| self.status.to_string(), str::to_owned);
+        // A pod with hub access has no kubeconfig to give advice about.
+        let is_in_pod = std::env::var_os(muster_model::variable::HUB_TOKEN).is_some();
         match self.status {
-            StatusCode::UNAUTHORIZED if message.starts_with(OWN_EXPIRY) => Failure::credential(message),
+            StatusCode::UNAUTHORIZED if is_in_pod || message.starts_with(OWN_EXPIRY) => {
+                Failure::credential(message)
+            }
             StatusCode::UNAUTHORIZED => Failure::credential(format!(
                 "the hub does not know the credential in the kubeconfig ({message}); use a kubeconfig for this hub, or another --context"
             )),

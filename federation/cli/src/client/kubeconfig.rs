@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use kube::config::{AuthInfo, Cluster, ExecAuthCluster, ExecConfig, KubeconfigError};
+use muster_model::variable;
 use secrecy::ExposeSecret;
 
 use super::address_list::AddressList;
@@ -138,10 +139,35 @@ impl Kubeconfig {
 }
 
 impl Target {
+    /// Returns the hub of a pod with hub access, and `None` anywhere else.
+    pub fn of_pod() -> Result<Option<Target>, Failure> {
+        let Ok(token) = std::env::var(variable::HUB_TOKEN) else { return Ok(None) };
+        let urls = pod_variable(variable::HUB_URLS)?;
+        let job = pod_variable(variable::JOB)?;
+        Ok(Some(Target {
+            server: urls.split(',').next().unwrap_or_default().to_owned(),
+            list: Some(AddressList::of_pod(urls)),
+            ca: pod_variable(variable::HUB_CA)?.into_bytes(),
+            identity: None,
+            token: Some(token),
+            plugin: None,
+            namespace: job.split('/').next().unwrap_or_default().to_owned(),
+        }))
+    }
+
     /// Returns the server, followed by the known replicas behind it.
     pub fn addresses(&self) -> Vec<String> {
         self.list.as_ref().map_or_else(|| vec![self.server.clone()], |list| list.load(&self.server))
     }
+}
+
+fn pod_variable(name: &str) -> Result<String, Failure> {
+    std::env::var(name).map_err(|_| {
+        Failure::input(format!(
+            "{name}: missing beside {}; pass on all of the pod's variables",
+            variable::HUB_TOKEN
+        ))
+    })
 }
 
 /// A failure about the content of the kubeconfig.
@@ -151,6 +177,9 @@ pub(super) fn invalid(reason: &str) -> Failure {
 
 fn reason(error: &KubeconfigError) -> String {
     match error {
+        KubeconfigError::ReadConfig(error, _) if std::env::var_os(variable::JOB).is_some() => {
+            format!("{error}; a job needs no kubeconfig if it is submitted with --hub-access")
+        }
         KubeconfigError::ReadConfig(error, _) => {
             format!(
                 "{error}; set KUBECONFIG or give --kubeconfig (`muster up` prints the path of its kubeconfig)"

@@ -1,6 +1,7 @@
 //! The credential that requests carry: the kubeconfig's own, or one that its `exec` plugin prints.
 
 use std::io::{ErrorKind, IsTerminal};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
@@ -10,12 +11,15 @@ use kube::client::middleware::AuthLayer;
 use kube::client::{AuthError, ConfigExt};
 use kube::config::{ExecConfig, ExecInteractiveMode};
 use reqwest::Client;
-use rustls::{ClientConfig, RootCertStore};
+use rustls::client::{WantsClientCert, WebPkiServerVerifier};
+use rustls::{ClientConfig, ConfigBuilder, RootCertStore};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use tokio::sync::Mutex;
 use tower::{BoxError, Layer, ServiceExt};
 
+use super::address_list::AddressList;
+use super::any_replica::AnyReplica;
 use super::kubeconfig::{Target, invalid};
 use super::ways::Ways;
 use crate::exit::Failure;
@@ -75,7 +79,7 @@ impl Credential {
 impl Login {
     /// Logs in with the certificate or the token that the kubeconfig holds.
     pub fn of(target: &Target, connections: Connections) -> Result<Login, Failure> {
-        let builder = ClientConfig::builder().with_root_certificates(roots(&authorities(target)?)?);
+        let builder = trusting(target)?;
         let Some((certificate, key)) = &target.identity else {
             let header = target.token.as_ref().map(|token| HeaderValue::try_from(format!("Bearer {token}")));
             let header =
@@ -230,6 +234,16 @@ async fn certificate(config: kube::Config) -> Result<ClientConfig, BoxError> {
         return Err("it printed neither a token nor a certificate with its key".into());
     }
     Ok(tls)
+}
+
+fn trusting(target: &Target) -> Result<ConfigBuilder<ClientConfig, WantsClientCert>, Failure> {
+    let roots = roots(&authorities(target)?)?;
+    if !target.list.as_ref().is_some_and(AddressList::is_of_pod) {
+        return Ok(ClientConfig::builder().with_root_certificates(roots));
+    }
+    let usual = WebPkiServerVerifier::builder(Arc::new(roots)).build();
+    let usual = usual.map_err(|error| invalid(&format!("certificate authority: {error}")))?;
+    Ok(ClientConfig::builder().dangerous().with_custom_certificate_verifier(Arc::new(AnyReplica(usual))))
 }
 
 fn authorities(target: &Target) -> Result<Vec<CertificateDer<'static>>, Failure> {

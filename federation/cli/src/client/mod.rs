@@ -1,6 +1,7 @@
 //! How client verbs reach the hub: kubeconfig, credentials, the choice of a replica, HTTP.
 
 mod address_list;
+mod any_replica;
 mod exchange;
 mod expiry;
 mod http;

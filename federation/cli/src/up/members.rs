@@ -75,6 +75,9 @@ pub struct MemberEntry {
     /// The cache that each namespace has on the member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub team_cache: Option<site::TeamCacheEntry>,
+    /// Whether pods reach the hub at the agent's addresses; none: the agent judges that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hub_access: Option<bool>,
     /// Whether pods run only on the CPUs near their GPUs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pin_cpus: bool,
@@ -242,6 +245,7 @@ impl MemberEntry {
             shared_disk: None,
             env: BTreeMap::new(),
             team_cache: None,
+            hub_access: None,
             pin_cpus: false,
             images: None,
             limits: false,

@@ -30,6 +30,8 @@ pub(crate) const TOO_OLD: &str = "the member's fence.image is older than its age
     and files in the image's folders are not kept; update that image";
 /// The file that runs the copy of `muster`: the loader of its C library.
 const LOADER: &str = "loader";
+/// The folder within the copy that has only the command `muster`, for the `PATH` of a pod with hub access.
+const BIN: &str = "bin";
 
 /// The settings of a wrapper.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -51,6 +53,11 @@ pub(crate) fn install(folder: &Path) -> anyhow::Result<()> {
     if !files.join(LOADER).exists() {
         write_script(&files, "shift 2")?;
     }
+    // The command looks for its files beside itself.
+    let bin = files.join(BIN);
+    fs::create_dir(&bin)?;
+    fs::rename(partial.join("muster"), bin.join("muster"))?;
+    std::os::unix::fs::symlink("..", bin.join("muster.d"))?;
     Ok(fs::rename(files, folder)?)
 }
 

@@ -10,7 +10,7 @@ use std::process::{Command, ExitCode, ExitStatus};
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Context;
-use muster_model::Surroundings;
+use muster_model::{Surroundings, variable};
 use muster_shim::enter::environment_of;
 use muster_shim::error::start_error_code;
 use muster_shim::processes::all_processes;
@@ -21,8 +21,8 @@ use nix::sys::signal::{SigSet, Signal, kill};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::unistd::{AccessFlags, Pid, access};
 
-use super::template::{CHANGED, path_of};
-use super::{ORDERLY, Options, gather};
+use super::template::{CHANGED, WRAPPER, path_of};
+use super::{BIN, ORDERLY, Options, gather};
 
 /// The kubelet shows this file's text in the container's status.
 const TERMINATION_LOG: &str = "/dev/termination-log";
@@ -180,13 +180,19 @@ fn prepared(words: &[String]) -> anyhow::Result<Command> {
     Ok(command)
 }
 
-/// Returns `USER`, `HOME` and `TMPDIR`, where the image gives the program no usable ones.
+/// Returns `USER`, `HOME` and `TMPDIR`, where the image gives the program no usable ones. With hub access, `PATH` gets `muster`.
 fn own_variables() -> Vec<(&'static str, OsString)> {
     let home = path_of(Surroundings::HOME);
     let mut variables = muster_container::user_variables(|name| std::env::var_os(name), Path::new(&home));
     if std::env::var_os("TMPDIR").is_none() {
         let has_own = access("/tmp", AccessFlags::W_OK).is_ok();
         variables.push(("TMPDIR", if has_own { "/tmp".into() } else { home.into() }));
+    }
+    if std::env::var_os(variable::HUB_TOKEN).is_some() {
+        let folder = format!("{}/{BIN}", path_of(WRAPPER));
+        let path = std::env::var("PATH").unwrap_or_else(|_| "/usr/bin:/bin".to_owned());
+        variables.push(("PATH", format!("{folder}:{path}").into()));
+        variables.push((variable::BIN, folder.into()));
     }
     variables
 }

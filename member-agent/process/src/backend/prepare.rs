@@ -24,7 +24,7 @@ use crate::gang_ports::Port;
 use crate::images::{InImages, Pulled};
 use crate::layout::{Layout, can_mount_surroundings};
 use crate::template::{self, Machine, PodPlan};
-use crate::{disk, files, surroundings};
+use crate::{disk, files, own_command, surroundings};
 
 /// Open file limit, enough for common training programs. Capped at the current hard limit.
 const OPEN_FILES: u64 = 1 << 20;
@@ -58,6 +58,8 @@ impl ProcessBackend {
             None => self.plan_on_machine(&mut pod, &layout)?,
         };
         let pod = &pod;
+        let command = own_command::give(pod, &mut plan, &self.config.state)
+            .map_err(|error| BackendError::Launch(format!("cannot copy muster for the pod: {error}")))?;
         warnings.append(&mut plan.warnings);
         let confidential = std::mem::take(&mut plan.confidential);
         if let Ok(dir) = self.folders.existing(&pod.id) {
@@ -75,6 +77,8 @@ impl ProcessBackend {
         }
         let mut spec = self.shim_spec(pod, plan, servers, !confidential.is_empty())?;
         spec.datasets.extend(cache);
+        spec.datasets.extend(command.clone());
+        spec.read_only.extend(command);
         spec.datasets.extend(layout.outside().map(Path::to_owned));
         if spec.sandbox.is_none() && !self.is_staging {
             surroundings::give_temporary(&mut spec, &layout);

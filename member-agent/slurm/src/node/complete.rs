@@ -60,6 +60,7 @@ impl Setting<'_> {
                 .chain(container.env.values_mut())
                 .chain(secret.env.values_mut())
                 .for_each(|text| self.fill_in(text));
+            self.put_muster_on_path(container, &inherited);
             if let Some(image) = self.task.images.get(&container.name) {
                 let prefix = self.runtime_command(image, container, &spec.datasets);
                 for argv in std::iter::once(&mut container.argv).chain(&mut secret.argv) {
@@ -92,6 +93,16 @@ impl Setting<'_> {
                 self.fill_in(&mut text);
                 file.content = text.into_bytes();
             }
+        }
+    }
+
+    /// Completes the `PATH` of a pod with hub access, if that comes from the node or from the image.
+    fn put_muster_on_path(&self, container: &mut ContainerSpec, inherited: &BTreeMap<String, String>) {
+        let Some(folder) = container.env.get(variable::BIN).cloned() else { return };
+        if self.task.images.contains_key(&container.name) {
+            container.env.insert("APPTAINERENV_PREPEND_PATH".to_owned(), folder);
+        } else if let Some(path) = inherited.get("PATH") {
+            container.env.entry("PATH".to_owned()).or_insert_with(|| format!("{folder}:{path}"));
         }
     }
 

@@ -85,6 +85,7 @@ impl JobRequest {
         let mut spec = JobSpec { suspend: false, ttl_after_finished: None, ..stored.clone() };
         // The working folder may have left the store by the time of a replay.
         spec.rules.files = None;
+        spec.rules.delegation = None;
         spec.constraints.checkpointed_in = None;
         JobRequest { spec: Arc::new(spec), named_options }
     }

@@ -50,6 +50,8 @@ pub struct JobRules {
     pub sizes: Option<crate::GangSizes>,
     /// The job's links to other jobs.
     pub chain: Option<Arc<crate::Chain>>,
+    /// Set if its pods may call the hub. No update changes it.
+    pub delegation: Option<Arc<crate::Delegation>>,
 }
 
 /// Skips newer fields when unset, so that state digests of older versions stay valid.
@@ -74,6 +76,7 @@ impl Hash for JobRules {
             hang_timeout,
             sizes,
             chain,
+            delegation,
         } = self;
         (backoff_limit_per_index, max_failed_indexes, on_failure, on_success).hash(state);
         (gang_restart, containers).hash(state);
@@ -101,6 +104,9 @@ impl Hash for JobRules {
         }
         if let Some(chain) = chain {
             chain.hash(state);
+        }
+        if let Some(delegation) = delegation {
+            delegation.hash(state);
         }
     }
 }

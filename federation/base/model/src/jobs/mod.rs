@@ -7,6 +7,7 @@ pub mod chain;
 pub mod chained_objects;
 pub mod child_jobs;
 pub mod constraints;
+pub mod delegation;
 pub mod end_cause;
 pub mod finish;
 pub mod gang_sizes;

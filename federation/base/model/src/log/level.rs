@@ -8,7 +8,7 @@ mod needs;
 pub use self::needs::{agent_level_of, level_of, level_of_fault};
 
 /// The highest level that this version supports. An entry that needs more stops the replica.
-pub const FEATURE_LEVEL: u32 = 66;
+pub const FEATURE_LEVEL: u32 = 68;
 
 /// Members whose clocks drift get a condition.
 pub const DRIFT_ALARMS: u32 = 1;
@@ -181,3 +181,7 @@ pub const BATCH_SCRIPTS: u32 = 64;
 pub const FLEET_SERVING: u32 = 65;
 /// Jobs fetch models from Hugging Face, and the hub registers them.
 pub const FETCHED_MODELS: u32 = 66;
+/// Jobs store the user for whom their pods may call the hub.
+pub const HUB_ACCESS: u32 = 67;
+/// A step of a game day counts a replica once, also if it ends after its successor is ready.
+pub const REPLICAS_HIT_ONCE: u32 = 68;

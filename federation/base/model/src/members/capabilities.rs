@@ -48,6 +48,8 @@ pub enum Capability {
     SharedRoot,
     /// Batch scripts can call `module`, from Lmod or Environment Modules.
     Modules,
+    /// Its pods reach the hub, and can get `muster`.
+    HubAccess,
 }
 
 /// A set of capabilities. It keeps the bits of newer agents.

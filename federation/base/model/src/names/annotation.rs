@@ -45,6 +45,8 @@ pub const RESUME_FROM: &str = "muster.sh/resume-from";
 pub const HANG_TIMEOUT: &str = "muster.sh/hang-timeout";
 /// The time after which an idle job is suspended.
 pub const SUSPEND_WHEN_IDLE: &str = "muster.sh/suspend-when-idle";
+/// With `true`, the pods of a Job get `muster` and a credential for the jobs of their namespace.
+pub const HUB_ACCESS: &str = "muster.sh/hub-access";
 
 // On pod templates
 

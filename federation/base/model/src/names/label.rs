@@ -27,6 +27,11 @@ pub const NODE_GROUP: &str = "muster.sh/node-group";
 /// The member that has made a placeholder. It also marks the Nodes that take none.
 pub const ORDERED_BY: &str = "muster.sh/ordered-by";
 
+// On jobs that a job has submitted
+
+/// The name of the Job with hub access. If a job has submitted that one too, it is the name of the outermost.
+pub const PARENT: &str = "muster.sh/parent";
+
 // On Namespaces and ConfigMaps
 
 /// The team for which `muster team` has made a Namespace, a Role or a binding.

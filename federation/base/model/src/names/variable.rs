@@ -29,6 +29,17 @@ pub const SLURM_JOB_ID: &str = "MUSTER_SLURM_JOB_ID";
 /// The Node that a health check examines.
 pub const NODE: &str = "MUSTER_NODE";
 
+// With hub access
+
+/// The URLs at which the pod reaches the hub, separated by commas.
+pub const HUB_URLS: &str = "MUSTER_HUB_URLS";
+/// The certificates of the hub's authorities, in PEM.
+pub const HUB_CA: &str = "MUSTER_HUB_CA";
+/// The token of the attempt. `muster` prefers it to `KUBECONFIG`.
+pub const HUB_TOKEN: &str = "MUSTER_HUB_TOKEN";
+/// The folder with the command `muster`. It comes first in `PATH`.
+pub const BIN: &str = "MUSTER_BIN";
+
 // In gangs
 
 /// The number of this pod.

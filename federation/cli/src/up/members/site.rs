@@ -1,4 +1,4 @@
-//! The settings of a member's entry that reach its pods: `env`, `teamCache` and `pinCpus`.
+//! The settings of a member's entry that reach its pods: `env`, `teamCache`, `hubAccess` and `pinCpus`.
 
 use std::path::PathBuf;
 
@@ -42,6 +42,9 @@ impl MemberEntry {
                     .to_owned(),
             );
         }
+        if self.hub_access == Some(true) && self.is_cluster() && self.fence.is_none() {
+            return Err("hubAccess: Pods get `muster` from fence.image; add a fence to the entry".to_owned());
+        }
         self.slurm_settings()?;
         self.team_cache()?;
         self.check_images()?;
@@ -53,6 +56,7 @@ impl MemberEntry {
         self.check_site()?;
         let mut settings = BackendSettings::default();
         settings.site.team_cache = self.team_cache()?;
+        settings.site.hub_access = self.hub_access;
         settings.process.has_limits = self.limits;
         settings.slurm = self.slurm_settings()?;
         let mut paths = Vec::new();

@@ -44,6 +44,14 @@ pub async fn require_kept_files(api: &Api, features: &str) -> Result<(), Failure
     require(api, features, |document| document["components"]["schemas"].get("PodPart").is_some()).await
 }
 
+/// Fails if the hub would ignore a job's wish for hub access.
+pub async fn require_hub_access(api: &Api) -> Result<(), Failure> {
+    require(api, "jobs with hub access", |document| {
+        document["x-features"].as_array().into_iter().flatten().any(|feature| feature == "hubAccess")
+    })
+    .await
+}
+
 async fn require(
     api: &Api,
     features: &str,

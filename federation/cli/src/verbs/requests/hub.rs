@@ -47,8 +47,13 @@ impl HubArgs {
 
     /// Resolves the hub's address and the credentials.
     pub fn target(&self) -> Result<Target, Failure> {
-        let kubeconfig = Kubeconfig::find(self.kubeconfig.clone())?;
-        let mut target = kubeconfig.target(self.context.as_deref())?;
+        // A pod may inherit KUBECONFIG from its site, and that login would outlast the attempt. Only flags choose it.
+        let has_flags = self.kubeconfig.is_some() || self.context.is_some();
+        let of_pod = if has_flags { None } else { Target::of_pod()? };
+        let mut target = match of_pod {
+            Some(target) => target,
+            None => Kubeconfig::find(self.kubeconfig.clone())?.target(self.context.as_deref())?,
+        };
         if let Some(namespace) = &self.namespace {
             target.namespace.clone_from(namespace);
         }

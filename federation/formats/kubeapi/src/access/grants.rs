@@ -17,6 +17,8 @@ pub struct Grant {
     /// `None` for the built-in rights of `system:masters` and `system:authenticated`.
     pub binding: Option<Arc<Binding>>,
     pub rules: Arc<[Rule]>,
+    /// The one namespace in which a pod may use its creator's grant.
+    pub(super) only_in: Option<Arc<str>>,
 }
 
 /// All grants of a user, in all namespaces.
@@ -34,6 +36,9 @@ impl Grant {
     }
 
     fn namespace(&self) -> &str {
+        if let Some(namespace) = &self.only_in {
+            return namespace;
+        }
         self.binding.as_ref().map_or("", |binding| &binding.key.namespace)
     }
 }

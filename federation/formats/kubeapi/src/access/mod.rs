@@ -14,6 +14,7 @@ mod default_roles;
 mod freshness;
 mod grants;
 mod identity;
+mod job_scope;
 mod oidc;
 mod policy;
 mod role;
@@ -32,6 +33,7 @@ pub use identity::{
     AUTHENTICATED, GATEWAYS, INITIAL_ADMIN, INSTALLED_GATEWAY, Identity, MASTERS, audit_name,
     split_audit_name,
 };
+pub use job_scope::JobScope;
 pub use oidc::OidcProvider;
 pub use policy::Policy;
 pub use role::{Binding, CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, POLICY_KINDS, ROLE_BINDINGS, ROLES};

@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::action::Action;
 use super::grants::{Grant, Grants};
 use super::identity::{AUTHENTICATED, GATEWAYS, Identity, MASTERS};
+use super::job_scope::JobScope;
 use super::oidc::GROUPS_OMITTED;
 use super::role::{Binding, CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, ROLE_BINDINGS, ROLES, Subject};
 use super::rule::Rule;
@@ -94,15 +95,25 @@ impl Policy {
 
     /// All grants of a user. A binding to a missing role grants nothing.
     pub fn grants(&self, identity: &Identity) -> Grants {
-        let built_in = BUILT_IN.iter().filter(|(group, _)| identity.is_in(group));
-        let built_in = built_in.map(|(_, rules)| Grant { binding: None, rules: Arc::clone(rules) });
+        let all = self.unlimited_grants(identity);
+        let Some(scope) = JobScope::of(identity) else { return all };
+        // A pod keeps the rights to discovery and to reviews of itself, which lie outside of its namespace.
+        let basic = built_in(&Identity::default().authenticated());
+        Grants([basic, scope.narrow(&all)].concat())
+    }
+
+    fn unlimited_grants(&self, identity: &Identity) -> Grants {
         let subjects: BTreeSet<Subject> = Subject::all_of(identity).collect();
         let bindings =
             subjects.iter().filter_map(|subject| self.by_subject.get(subject)).flat_map(BTreeMap::values);
         let bound = bindings.filter_map(|binding| {
-            Some(Grant { rules: self.rules(&binding.role)?, binding: Some(Arc::clone(binding)) })
+            Some(Grant {
+                rules: self.rules(&binding.role)?,
+                binding: Some(Arc::clone(binding)),
+                only_in: None,
+            })
         });
-        Grants(built_in.chain(bound).collect())
+        Grants(built_in(identity).into_iter().chain(bound).collect())
     }
 
     /// The rules of a role, if it exists.
@@ -112,6 +123,9 @@ impl Policy {
 
     /// Names the people who can grant a denied action, and a binding that was probably meant to grant it.
     pub fn advice(&self, identity: &Identity, action: &Action) -> String {
+        if let Some(advice) = JobScope::of(identity).and_then(|scope| scope.advice(action)) {
+            return advice;
+        }
         let (kind, word) = match action.namespace.is_empty() {
             true => (CLUSTER_ROLE_BINDINGS, "ClusterRoleBinding"),
             false => (ROLE_BINDINGS, "RoleBinding"),
@@ -173,4 +187,9 @@ impl Policy {
             }
         }
     }
+}
+
+fn built_in(identity: &Identity) -> Vec<Grant> {
+    let held = BUILT_IN.iter().filter(|(group, _)| identity.is_in(group));
+    held.map(|(_, rules)| Grant { binding: None, rules: Arc::clone(rules), only_in: None }).collect()
 }

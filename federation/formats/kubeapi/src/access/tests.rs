@@ -51,7 +51,7 @@ fn only_held_rules_are_covered() {
     let named =
         |names: &[&str]| Rule { resource_names: texts(&json!(names)), ..Rule::new("get", "", "secrets") };
     let held = [Rule::new("get list", "batch", "*"), Rule::new("get", "", "*/log"), named(&["a", ""])];
-    let grants = Grants(vec![Grant { binding: None, rules: held.into() }]);
+    let grants = Grants(vec![Grant { binding: None, rules: held.into(), only_in: None }]);
     for (rule, is_covered) in [
         (Rule::new("list", "batch", "jobs jobs/status *"), true),
         (Rule::new("*", "batch", "jobs"), false),

@@ -21,6 +21,7 @@ mod watch;
 
 pub use access::authn::bearer;
 pub use http::denials::Denials;
+pub use http::respond::failure;
 pub use http::state::ApiState;
 pub use http::user::User;
 pub use own::files::answer_member;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use jiff::tz::TimeZone;
 use muster_kubeapi::access::split_audit_name;
-use muster_model::{IntentId, Run, TimeMs, mutant};
+use muster_model::{IntentId, Run, TimeMs, label, mutant};
 use muster_proto::history::{Booked, decode_booking};
 use muster_views::cost::{CostRow, Spending, Sums};
 
@@ -57,7 +57,7 @@ impl By {
         let name = match self {
             By::Namespace => tenant,
             By::Cluster => run.cluster.as_str().into(),
-            By::Job => format!("{tenant}/{job}").into(),
+            By::Job => format!("{tenant}/{}", labels.get(label::PARENT).unwrap_or(job)).into(),
             By::Run if run.is_pool_overhead() => format!("{tenant}/{job}@{}", IntentId(run.epoch.0)).into(),
             By::Run => format!("{tenant}/{job}@{}", run.epoch.0).into(),
             By::Day(zone) => day_of(time, zone).into(),
@@ -109,7 +109,7 @@ impl CostQuery {
 
     /// Whether the rows depend on the labels of jobs.
     pub fn needs_labels(&self) -> bool {
-        let is_label = |by: &By| matches!(by, By::Label(_) | By::Labels);
+        let is_label = |by: &By| matches!(by, By::Job | By::Label(_) | By::Labels);
         is_label(&self.by) || self.only.as_ref().is_some_and(|(by, _)| is_label(by))
     }
 

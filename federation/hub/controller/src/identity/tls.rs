@@ -94,8 +94,8 @@ impl TlsMaterial {
         config.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
         config.alpn_protocols = match auth {
-            ClientAuth::Optional => vec![b"h2".to_vec(), b"http/1.1".to_vec()],
-            ClientAuth::Members | ClientAuth::Required => vec![b"h2".to_vec()],
+            ClientAuth::Optional | ClientAuth::Members => vec![b"h2".to_vec(), b"http/1.1".to_vec()],
+            ClientAuth::Required => vec![b"h2".to_vec()],
         };
         Ok(config)
     }

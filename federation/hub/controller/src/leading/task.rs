@@ -27,6 +27,7 @@ use crate::blocking;
 use crate::chaos::{self, Prober};
 use crate::clock::{monotonic, now};
 use crate::hub::{AppliedBatch, BatchReceiver, Hub, HubError};
+use crate::identity::certificates::Certificates;
 use crate::members::{HandshakeSlot, Mirrors, SessionOutbox, Sessions, TravellingDocuments};
 use crate::secrets::Vault;
 
@@ -55,6 +56,8 @@ pub struct LeaderParts {
     pub prober: Prober,
     /// Decrypts the Secrets that pods reference.
     pub vault: Vault,
+    /// Has the authorities that pods with hub access must trust.
+    pub certificates: Certificates,
 }
 
 /// Completion of a request by the leader, tagged with its reign. Completions from earlier reigns are ignored.
@@ -109,7 +112,7 @@ pub fn start(parts: LeaderParts, cancel: CancellationToken) -> LeaderInbox {
     let ended = mpsc::unbounded_channel();
     let (proposals, queue) = mpsc::unbounded_channel();
     tokio::spawn(propose_in_order(parts.hub.clone(), queue, ended.0.clone()));
-    let documents = TravellingDocuments::new(parts.vault.clone());
+    let documents = TravellingDocuments::new(parts.vault.clone(), parts.certificates.clone());
     let task = Task {
         parts,
         status,

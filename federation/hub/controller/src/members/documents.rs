@@ -15,14 +15,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use muster_core::State;
+use muster_kubeapi::access::JobScope;
 use muster_kubeapi::kinds::{self, Reference};
 use muster_kubeapi::pod_security::{Policy, is_label};
 use muster_leader::SessionId;
-use muster_model::{DesiredAttempt, Epoch, Event, JobSpec, Key, ToMember};
+use muster_model::{Delegation, DesiredAttempt, Epoch, Event, JobSpec, Key, ToMember, variable};
 use muster_proto::federation::{AttemptDocuments, DocumentKind, HubMessage, PodDocument, PodSecurity};
 
 use super::selecting::{self, Selectors};
-use crate::secrets::{KeyId, SealError, Vault};
+use crate::identity::certificates::Certificates;
+use crate::secrets::{KeyId, SealError, Vault, job_token};
 
 /// The kinds that travel, by the model's names.
 const KINDS: [(&str, DocumentKind); 7] = [
@@ -51,6 +53,7 @@ struct Named {
 /// Tracks, by name, the documents sent to each session.
 pub struct TravellingDocuments {
     vault: Vault,
+    certificates: Certificates,
     /// The vault's key ids at the last check.
     keys: Vec<KeyId>,
     selectors: Selectors,
@@ -58,10 +61,11 @@ pub struct TravellingDocuments {
 }
 
 impl TravellingDocuments {
-    pub fn new(vault: Vault) -> TravellingDocuments {
+    pub fn new(vault: Vault, certificates: Certificates) -> TravellingDocuments {
         TravellingDocuments {
             keys: vault.ids(),
             vault,
+            certificates,
             selectors: Selectors::default(),
             told: BTreeMap::new(),
         }
@@ -122,7 +126,10 @@ impl TravellingDocuments {
             return Vec::new();
         }
         let is_secret = |key: &Key| kind_of(key) == Some(DocumentKind::Secret);
-        self.again(|named| named.references.iter().any(is_secret), state)
+        self.again(
+            |named| named.references.iter().any(is_secret) || named.attempt.spec.rules.delegation.is_some(),
+            state,
+        )
     }
 
     fn again(&self, which: impl Fn(&Named) -> bool, state: &State) -> Vec<(SessionId, HubMessage)> {
@@ -158,6 +165,7 @@ impl TravellingDocuments {
             if !named.references.is_empty()
                 || !named.selecting.is_empty()
                 || has_claims
+                || attempt.spec.rules.delegation.is_some()
                 || documents.mlflow_uri.is_some()
                 || !documents.pod_security.labels.is_empty()
             {
@@ -171,6 +179,7 @@ impl TravellingDocuments {
     fn documents(&self, epoch: Epoch, named: &Named, state: &State) -> AttemptDocuments {
         let mut left = ATTEMPT_MAX_BYTES;
         let mut documents: Vec<PodDocument> = claim_templates(&named.attempt.spec).collect();
+        documents.extend(self.hub_access(&named.attempt, state));
         for key in named.references.union(&named.selecting) {
             let found = open(&self.vault, state, key).unwrap_or_else(|error| {
                 tracing::error!(epoch = epoch.0, %error, "a Secret was not sent with its attempt");
@@ -184,6 +193,22 @@ impl TravellingDocuments {
         let namespace = state.get(&Key::namespace(&named.attempt.job.namespace));
         let mlflow_uri = namespace.and_then(|namespace| kinds::mlflow_uri(namespace));
         AttemptDocuments { epoch, documents, pod_security: pod_security(&named.attempt, state), mlflow_uri }
+    }
+
+    /// Returns the Secret with the variables by which an attempt's pods call the hub, if they may.
+    fn hub_access(&self, attempt: &DesiredAttempt, state: &State) -> Option<PodDocument> {
+        attempt.spec.rules.delegation.as_ref()?;
+        let scope = JobScope { job: attempt.job.clone(), uid: attempt.job_uid(), epoch: attempt.epoch };
+        let token = job_token::seal(&self.vault, state, &scope)
+            .inspect_err(
+                |error| tracing::error!(job = %scope.job, %error, "a token was not sent with its attempt"),
+            )
+            .ok()?;
+        let data = BTreeMap::from([
+            (variable::HUB_TOKEN.to_owned(), Bytes::from(token)),
+            (variable::HUB_CA.to_owned(), Bytes::from(self.certificates.set().bundle())),
+        ]);
+        Some(PodDocument { kind: DocumentKind::Secret, name: Delegation::secret_name(attempt.epoch), data })
     }
 }
 

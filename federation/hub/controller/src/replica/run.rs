@@ -26,7 +26,9 @@ use super::metrics::Metrics;
 use super::ops;
 use super::proxy::Proxy;
 use super::raft_service::RaftService;
-use crate::agents::{AgentService, MESSAGE_MAX as AGENT_MESSAGE_MAX, boot_routes, files_service};
+use crate::agents::{
+    AgentService, MESSAGE_MAX as AGENT_MESSAGE_MAX, PodRequests, boot_routes, files_service,
+};
 use crate::api::{self, ApiState, Denials};
 use crate::chaos;
 use crate::config::{Allowed, ControllerConfig, KnownReplicas, ReplicaConfig, StartError};
@@ -259,6 +261,7 @@ impl Sealing {
 
 /// The services behind the ports.
 struct Edges {
+    vault: Vault,
     api: MethodRouter,
     agents: AgentService,
     proxy: Proxy,
@@ -294,6 +297,7 @@ impl Edges {
             config: leader_config(config),
             prober: crate::chaos::Prober::new(hub.clone(), Allowed::new(&config.probe_urls)),
             vault: vault.clone(),
+            certificates: certificates.clone(),
         };
         let leader = leading::start(parts, cancel.clone());
         let denials = Arc::<Denials>::default();
@@ -306,7 +310,7 @@ impl Edges {
             streams: streams.clone(),
             execs: execs.clone(),
             leader: leader.clone(),
-            vault,
+            vault: vault.clone(),
             certificates: certificates.clone(),
             rotation,
             config: Arc::new(config.clone()),
@@ -327,7 +331,7 @@ impl Edges {
             execs,
             arrivals: Arrivals::default(),
         };
-        Ok(Edges { api, agents, proxy, metrics, uploads })
+        Ok(Edges { api, agents, proxy, metrics, uploads, vault })
     }
 
     fn serve(
@@ -350,6 +354,7 @@ impl Edges {
         let agents =
             tonic::service::Routes::new(agents).add_service(files_service(self.uploads)).into_axum_router();
         let agents = agents.merge(boot_routes(store.hub.clone(), certificates.clone()));
+        let agents = PodRequests { api: self.api.clone(), vault: self.vault }.before(agents);
         let serve = |port, auth, effects, router| {
             listen::serve(port, certificates.clone(), auth, effects, router, cancel.clone())
         };

@@ -10,6 +10,7 @@
 //! answer to a joining replica's token.
 
 mod envelope;
+pub(crate) mod job_token;
 mod key_file;
 mod keyring;
 mod vault;

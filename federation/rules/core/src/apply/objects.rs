@@ -177,6 +177,12 @@ impl Step<'_> {
             let grace_s = grace_s.unwrap_or_else(|| there.job().map_or(0, |job| job.spec.grace.0 / 1000));
             object.meta.deletion = Some(Deletion { at: self.time, grace_s });
         }
+        // A new driver of the same name must not find the children of this one, so they go first.
+        let is_driver = there.job().is_some_and(|job| job.spec.rules.delegation.is_some());
+        let propagation = match propagation {
+            Propagation::Background if is_driver => Propagation::Foreground,
+            asked => asked,
+        };
         let foreground =
             propagation == Propagation::Foreground && self.has_blocking_dependents(&there.key, uid);
         if foreground && !object.meta.finalizers.iter().any(|f| &**f == FOREGROUND) {
@@ -297,6 +303,10 @@ impl Step<'_> {
         }
         if before.rules.models != spec.rules.models && !muster_model::mutant!(updates_change_models) {
             Arc::make_mut(&mut job.spec).rules.models.clone_from(&before.rules.models);
+        }
+        if before.rules.delegation != spec.rules.delegation && !muster_model::mutant!(updates_end_hub_access)
+        {
+            Arc::make_mut(&mut job.spec).rules.delegation.clone_from(&before.rules.delegation);
         }
         if before.rules.chain != spec.rules.chain {
             Arc::make_mut(&mut job.spec).rules.chain.clone_from(&before.rules.chain);

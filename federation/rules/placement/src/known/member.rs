@@ -21,7 +21,9 @@ impl Member {
     pub(crate) fn of_pool(pool: &BurstPoolSpec, host: Option<&Member>, now: TimeMs) -> Member {
         // Added Nodes are served by the agent of their host. A new member is assumed to get a current one.
         let current = AgentLevel(level::FEATURE_LEVEL);
-        let usual = host.map_or(pool.member.backend.capabilities(), |host| host.cluster().capabilities());
+        let of_new = pool.member.backend.capabilities();
+        let of_new = of_new.with(Capability::HubAccess, of_new.has(Capability::Programs));
+        let usual = host.map_or(of_new, |host| host.cluster().capabilities());
         let status = ClusterStatus {
             agent_level: host.map_or(current, |host| host.cluster().status.agent_level),
             file_support: host.map(|host| host.cluster().status.file_support.clone()).unwrap_or_default(),

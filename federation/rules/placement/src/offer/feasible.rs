@@ -48,7 +48,7 @@ pub struct Offer {
 type Filter = fn(&Demand, &Member) -> Result<(), Rejected>;
 
 /// Filters that waiting does not change, except for a member that has yet to join.
-const FILTERS: [Filter; 16] = [
+const FILTERS: [Filter; 17] = [
     is_wanted,
     has_joined,
     may_use_namespace,
@@ -63,6 +63,7 @@ const FILTERS: [Filter; 16] = [
     can_copy_data,
     can_fence,
     has_recent_agent,
+    reaches_hub,
     supports_files,
     is_no_misfit,
 ];
@@ -270,6 +271,13 @@ fn honours_non_root(demand: &Demand, member: &Member) -> Result<(), Rejected> {
     let is_honoured =
         is_in_container || cluster.has(Capability::AllPodFields) || cluster.has(Capability::NonRoot);
     if is_honoured || !cluster.has(Capability::Programs) { Ok(()) } else { Err(Rejected::RunsAsRoot) }
+}
+
+fn reaches_hub(demand: &Demand, member: &Member) -> Result<(), Rejected> {
+    if demand.spec.rules.delegation.is_none() || muster_model::mutant!(drivers_run_anywhere) {
+        return Ok(());
+    }
+    if member.cluster().has(Capability::HubAccess) { Ok(()) } else { Err(Rejected::NoHubAccess) }
 }
 
 /// A job that cannot start would otherwise occupy each member that its pool buys for other jobs.

@@ -87,6 +87,8 @@ pub enum Rejected {
     CheckpointDirInImage,
     /// The job has `runAsNonRoot`, and the member may run it as root.
     RunsAsRoot,
+    /// The job has hub access, and the member's pods are not known to reach the hub.
+    NoHubAccess,
     /// The job's pods need one value of this label, and the member cannot ensure that.
     NoTopology(Arc<str>),
     /// No Node has the processor that the job names.
@@ -333,6 +335,7 @@ impl Rejected {
             | Rejected::NeedsImages(_)
             | Rejected::CannotMount(_)
             | Rejected::RunsAsRoot
+            | Rejected::NoHubAccess
             | Rejected::NoTopology(_)
             | Rejected::Architecture(_)
             | Rejected::AvoidsArm

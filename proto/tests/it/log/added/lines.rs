@@ -198,4 +198,10 @@ pub const LINES: &[(&str, u32)] = &[
     ("SpreadRule.apart = 1 ApartRule", level::FLEET_SERVING),
     ("SpreadRule.is_required = 2 bool", level::FLEET_SERVING),
     ("SpreadRule.min_domains = 3 uint32", level::FLEET_SERVING),
+    ("JobRules.delegation = 471 Delegation", level::HUB_ACCESS),
+    ("Delegation.user = 1 string", level::HUB_ACCESS),
+    ("Delegation.groups = 2 repeated string", level::HUB_ACCESS),
+    ("Delegation.source = 3 Key", level::HUB_ACCESS),
+    ("Delegation.ends_ms = 4 optional uint64", level::HUB_ACCESS),
+    ("Delegation.depth = 5 uint32", level::HUB_ACCESS),
 ];

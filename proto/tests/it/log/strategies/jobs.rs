@@ -125,6 +125,17 @@ fn rules() -> Of<JobRules> {
         hang_timeout: option::of(duration()),
         sizes: option::of(each!(GangSizes { min: any::<u32>(), max: any::<u32>() })),
         chain: option::of(chain().prop_map(Arc::new)),
+        delegation: option::of(delegation().prop_map(Arc::new)),
+    })
+}
+
+fn delegation() -> Of<Delegation> {
+    each!(Delegation {
+        user: text(),
+        groups: texts(),
+        source: option::of(key()),
+        ends: option::of(time()),
+        depth: any::<u32>()
     })
 }
 

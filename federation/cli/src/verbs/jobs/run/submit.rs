@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use http::{Method, StatusCode};
-use muster_model::{Keep, annotation};
+use muster_model::{Keep, annotation, label};
 use serde_json::{Value, json};
 
 use super::manifest::JobArgs;
@@ -95,6 +95,7 @@ impl Submission {
         }
         // Its member would delete these files.
         check_outputs(&name, &object).map_err(|failure| failure.about("--replace"))?;
+        check_children(api, &name, &object).await?;
         let trial = api
             .request(Method::POST, &format!("{}?dryRun=All", name.collection_path()), Some(&self.manifest))
             .await?;
@@ -124,4 +125,21 @@ impl Submission {
         let name = self.manifest["metadata"]["name"].as_str().unwrap_or_default().to_owned();
         JobName { kind: WORK[0], namespace: api.namespace.clone(), name }
     }
+}
+
+/// Refuses to replace a driver that has children. They would be deleted with it, and its successor would run them again.
+async fn check_children(api: &Api, name: &JobName, job: &Value) -> Result<(), Failure> {
+    if job["metadata"]["annotations"][annotation::HUB_ACCESS] != "true" {
+        return Ok(());
+    }
+    let path = format!("{}?labelSelector={}%3D{}", name.collection_path(), label::PARENT, name.name);
+    let children: Value = api.request(Method::GET, &path, None).await?.json()?;
+    let count = children["items"].as_array().map_or(0, Vec::len);
+    if count == 0 {
+        return Ok(());
+    }
+    Err(Failure::negative(format!(
+        "--replace: the jobs that job/{0} has submitted ({count}) would be deleted too; choose another --name, or run `muster cancel {0}` first",
+        name.name
+    )))
 }

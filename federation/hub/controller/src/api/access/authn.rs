@@ -1,4 +1,4 @@
-//! Authentication by user certificate, stored token, OIDC ID token or session cookie.
+//! Authentication by user certificate, stored token, OIDC ID token, session cookie or a job's token.
 //!
 //! A certificate that names a replica or a member is never a user, whatever else the request carries.
 
@@ -10,11 +10,12 @@ use muster_api::sessions::BROWSER_HEADER;
 use muster_api::supplies::OWN_EXPIRY;
 use muster_core::State;
 use muster_kubeapi::access::{
-    AUDIENCES, BoundObject, Credential, CredentialForm, Identity, MODELS_AUDIENCE, OidcProvider, disabled_key,
+    AUDIENCES, BoundObject, Credential, CredentialForm, Identity, JobScope, MODELS_AUDIENCE, OidcProvider,
+    disabled_key,
 };
 use muster_kubeapi::kinds::render;
 use muster_kubeapi::status::{Reason, Status};
-use muster_model::{Decision, Key, TimeMs, kinds, mutant};
+use muster_model::{Decision, Delegation, Key, TimeMs, kinds, mutant};
 
 use super::logouts::Logouts;
 use super::session::{self, Proof, Session};
@@ -25,6 +26,7 @@ use crate::identity::listen::Connection;
 use crate::identity::oidc::IdToken;
 use crate::identity::peer::{Peer, UserCertificate};
 use crate::random::token_hash;
+use crate::secrets::job_token;
 use crate::supplies::{RECOVERY, reissue_command};
 use crate::terraform::PREFIX;
 
@@ -65,6 +67,9 @@ pub async fn authenticate(api: &Api, state: &State, parts: &Parts) -> Result<Log
             let Some(value) = header(&parts.headers, &AUTHORIZATION) else {
                 return Box::pin(by_cookie(api, state, parts)).await;
             };
+            if let Some(scope) = bearer(value).and_then(|token| job_token::open(&api.vault, token)) {
+                return by_attempt(state, &scope);
+            }
             let password = basic(value).filter(|_| parts.uri.path().starts_with(PREFIX));
             by_token(api, state, password.as_deref().or(bearer(value)).ok_or_else(anonymous)?, &AUDIENCES)
                 .await
@@ -90,7 +95,7 @@ pub fn session_of(api: &Api, state: &State, parts: &Parts) -> Option<Session> {
     let Some(value) = header(&parts.headers, &AUTHORIZATION) else {
         return Session::open(api, &session::cookie_place(api), session::cookie(api, parts)?);
     };
-    let token = bearer(value)?;
+    let token = bearer(value).filter(|token| !token.starts_with(job_token::PREFIX))?;
     if let Some(parsed) = IdToken::parse(token) {
         let ends_ms = parsed.claims["exp"].as_u64().map(|seconds| seconds.saturating_mul(1000));
         return Some(Session { proof: Proof::IdToken(token.to_owned()), opened_ms: 0, ends_ms });
@@ -151,6 +156,62 @@ pub fn by_record(state: &State, id: &str, credential: Credential) -> Result<Logi
         .map_err(|reason| ended(&credential.identity, &reason))?;
     let present = credential.bound_to.iter().map(BoundObject::key).chain([record_key(id)]).collect();
     login(state, credential.identity, present)
+}
+
+/// Authenticates the pods of an attempt with hub access.
+///
+/// The login depends on the object that holds the attempt. Apply therefore rejects a write that was still under way when
+/// the attempt ended, and no write of an old attempt follows the grant of the next one.
+pub fn by_attempt(state: &State, scope: &JobScope) -> Result<Login, LoginError> {
+    let over = |user: &str| LoginError::Ended {
+        user: user.to_owned(),
+        reason: format!(
+            "the credential of job/{} has ended with its attempt; stop this program",
+            scope.job.name
+        ),
+    };
+    let job = state.get(&scope.job).filter(|job| job.meta.uid == scope.uid);
+    let delegation = job.and_then(|job| job.job()?.spec.rules.delegation.as_ref());
+    let (job, delegation) = job.zip(delegation).ok_or_else(|| over(&scope.group()))?;
+    let live = state.attempts_of(job).find(|(_, attempt)| {
+        if mutant!(tokens_outlive_their_attempt) {
+            return true;
+        }
+        attempt.epoch == scope.epoch
+    });
+    let (holder, _) = live.ok_or_else(|| over(&delegation.user))?;
+    // On a silent member, the attempt of a cancelled job can last for a long time.
+    if job.meta.deletion.is_some() {
+        return Err(over(&delegation.user));
+    }
+    let identity = scope.identity(delegation);
+    let mut present = creators_proof(state, delegation).map_err(|reason| {
+        let job = &scope.job.name;
+        ended(
+            &identity,
+            &format!("job/{job} acts for {:?}, but {reason}; submit the job again", identity.name),
+        )
+    })?;
+    present.push(holder.key.clone());
+    login(state, identity, present)
+}
+
+/// Returns the objects that keep the credential of a job's creator valid, or the reason for its end.
+fn creators_proof(state: &State, delegation: &Delegation) -> Result<Vec<Key>, String> {
+    if mutant!(tokens_outlive_their_creator) {
+        return Ok(Vec::new());
+    }
+    if let Some(ends) = delegation.ends.filter(|ends| *ends <= now()) {
+        return Err(format!("that user's login ended at {ends}"));
+    }
+    let Some(source) = &delegation.source else { return Ok(Vec::new()) };
+    let object = state.get(source).ok_or("that user's credential was revoked")?;
+    let mut present = vec![source.clone()];
+    if let Some(credential) = Credential::read(object) {
+        credential.check(now(), |key| state.get(key).map(AsRef::as_ref))?;
+        present.extend(credential.bound_to.iter().map(BoundObject::key));
+    }
+    Ok(present)
 }
 
 /// The key of a credential's record.

@@ -1,7 +1,7 @@
 //! Asks the policy for a user's rights, and words refusals.
 
 use muster_core::State;
-use muster_kubeapi::access::{Action, Grants, Identity, MASTERS};
+use muster_kubeapi::access::{Action, Grants, Identity, JobScope, MASTERS};
 use muster_kubeapi::status::Status;
 use muster_model::{Key, level};
 
@@ -10,7 +10,7 @@ use crate::api::http::state::Api;
 
 /// Returns the objects that allow an action, or `None` if it is denied.
 pub fn basis(api: &Api, state: &State, identity: &Identity, action: &Action) -> Option<Vec<Key>> {
-    if identity.is_in(MASTERS) {
+    if identity.is_in(MASTERS) && JobScope::of(identity).is_none() {
         return Some(Vec::new());
     }
     Some(api.rights.with(state, |policy| policy.decide(identity, action))?.basis().collect())

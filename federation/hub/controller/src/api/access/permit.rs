@@ -10,9 +10,9 @@ use bytes::Bytes;
 use futures::StreamExt;
 use http::request::Parts;
 use muster_core::State;
-use muster_kubeapi::access::{Action, INITIAL_ADMIN};
+use muster_kubeapi::access::{Action, INITIAL_ADMIN, JobScope};
 use muster_kubeapi::status::Status;
-use muster_model::{Decision, Principal};
+use muster_model::{Decision, Key, Principal, kinds};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::authn::{self, Login, LoginError};
@@ -156,6 +156,9 @@ async fn catch_up(api: &Api) -> Option<Box<State>> {
 
 async fn decide(api: &Api, state: &State, parts: &Parts, need: &Need) -> Result<Permit, Refusal> {
     let Permit { user, mut decision } = identify(api, state, parts).await?;
+    if let Some(scope) = JobScope::of(&user.identity) {
+        decision.present.extend(check_pod(state, &user, &scope, need.action())?);
+    }
     let basis = match need {
         Need::Right(action) | Need::Diagnosis(action) => authz::basis(api, state, &user.identity, action),
         Need::Filtered(action) => {
@@ -166,6 +169,18 @@ async fn decide(api: &Api, state: &State, parts: &Parts, need: &Need) -> Result<
     };
     decision.present.extend(basis.ok_or_else(|| denied(&user, need.action()))?);
     Ok(Permit { user, decision })
+}
+
+/// Checks a user whose groups name an attempt, and returns the objects on which that login depends. A forwarded request
+/// has only these groups, and must end with the attempt too.
+fn check_pod(state: &State, user: &User, scope: &JobScope, action: &Action) -> Result<Vec<Key>, Refusal> {
+    let login = authn::by_attempt(state, scope).map_err(Refusal::Login)?;
+    // Users need no right for their own keys and login codes, so narrowed rights would not protect these.
+    let is_about_credentials = [kinds::CREDENTIAL, kinds::LOGIN_CODE].contains(&action.kind().as_str());
+    if login.identity != user.identity || is_about_credentials {
+        return Err(denied(user, action));
+    }
+    Ok(login.decision.present)
 }
 
 async fn identify(api: &Api, state: &State, parts: &Parts) -> Result<Permit, Refusal> {

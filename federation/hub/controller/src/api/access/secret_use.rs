@@ -1,10 +1,10 @@
 //! Restricts the Secrets that jobs may use, by the job's author and by its pods' ServiceAccount.
 
 use muster_core::State;
-use muster_kubeapi::access::Action;
+use muster_kubeapi::access::{Action, JobScope};
 use muster_kubeapi::kinds::{SecretUse, annotation, render, secret_uses, with_team_settings};
 use muster_kubeapi::status::Status;
-use muster_model::{Key, Object, annotation, kinds, mutant};
+use muster_model::{Delegation, Key, Object, annotation, kinds, mutant};
 use serde_json::Value;
 
 use super::authz;
@@ -44,6 +44,12 @@ async fn check_uses(call: &Call, action: &Action, body: &Value) -> Result<(), St
     if uses.is_empty() {
         return Ok(());
     }
+    // On a cluster, the token of another job is an ordinary Secret of the namespace.
+    if let Some(used) = uses.iter().find(|used| used.secret.starts_with(Delegation::SECRET_PREFIX)) {
+        let reason =
+            format!("the name of the Secret {:?} is reserved for the hub; use --hub-access", used.secret);
+        return Err(authz::deny(call, action, &reason));
+    }
     let state = call.newest().await?;
     let broken = uses.iter().find_map(|used| {
         of_user(call, &state, &action.namespace, used)
@@ -73,6 +79,9 @@ fn of_user(call: &Call, state: &State, namespace: &str, used: &SecretUse) -> Opt
     restricting(call, state, Key::namespace(namespace), annotation::RESTRICT_SECRETS)?;
     let [using, reading] =
         ["use", "get"].map(|verb| Action::new(verb, kinds::SECRET).within(namespace).named(&used.secret));
+    if let Some(scope) = JobScope::of(&call.user.identity) {
+        return of_pod(call, state, &scope, &[using, reading]);
+    }
     (!authz::has(call, &using) && !authz::has(call, &reading)).then(|| {
         format!(
             "it uses the restricted Secret {:?}, and {}",
@@ -80,6 +89,26 @@ fn of_user(call: &Call, state: &State, namespace: &str, used: &SecretUse) -> Opt
             authz::missing(&call.api, &call.user.identity, &using)
         )
     })
+}
+
+/// A pod passes on only the restricted Secrets of its own job. Whoever may enter the pod can take its token, and was
+/// checked for just these Secrets.
+fn of_pod(call: &Call, state: &State, scope: &JobScope, rights: &[Action; 2]) -> Option<String> {
+    let secret = &rights[0].name;
+    let own = state.get(&scope.job).map(|job| secret_uses(&render::body(job))).unwrap_or_default();
+    if own.iter().all(|used| used.secret != *secret) && !mutant!(pods_pass_on_any_secret) {
+        let job = &scope.job.name;
+        return Some(format!(
+            "it uses the restricted Secret {secret:?}, which job/{job} lacks; give it to that job too"
+        ));
+    }
+    let creator = JobScope::creator(&call.user.identity);
+    let Some(basis) = rights.iter().find_map(|right| authz::basis(&call.api, state, &creator, right)) else {
+        let missing = authz::missing(&call.api, &creator, &rights[0]);
+        return Some(format!("it uses the restricted Secret {secret:?}, and {missing}"));
+    };
+    call.rely_on(basis);
+    None
 }
 
 fn of_account(call: &Call, state: &State, namespace: &str, used: &SecretUse) -> Option<String> {

@@ -1,6 +1,6 @@
 //! The user of a request.
 
-use muster_kubeapi::access::{Identity, MASTERS, audit_name};
+use muster_kubeapi::access::{Identity, JobScope, MASTERS, audit_name};
 use muster_model::Principal;
 
 /// An authenticated user. A request that another replica forwarded carries one as an extension.
@@ -22,6 +22,6 @@ impl User {
 
     /// Returns whether the user has all permissions without a binding.
     pub fn is_master(&self) -> bool {
-        self.identity.is_in(MASTERS)
+        self.identity.is_in(MASTERS) && JobScope::of(&self.identity).is_none()
     }
 }

@@ -9,7 +9,7 @@ use muster_kubeapi::status::Status;
 use muster_model::{Command, Key, Kind, Put, Uid, kinds};
 use muster_proto::log::level_of;
 
-use super::{fetch_rights, lookup, pipeline_rights};
+use super::{fetch_rights, hub_access, lookup, pipeline_rights};
 use crate::api::access::{authz, escalation, secret_use};
 use crate::api::http::call::{Call, check_level};
 use crate::blocking;
@@ -48,20 +48,25 @@ pub async fn admit(
     call: &Call,
     state: &State,
     action: Action,
-    write: Write<'_>,
+    mut write: Write<'_>,
     is_dry_run: bool,
 ) -> Result<Allowed, Status> {
     let action = action.named(&write.key.name);
+    let delegation = hub_access::delegation(call, state, &action, &write, is_dry_run)?;
+    hub_access::adopt(call, state, &mut write)?;
     let resource = &write.kind.resource;
     let uid = write.base.uid();
     let old = write.base.old();
     let policies = call.api.policies.of(state).await?;
     let author = Author::User(user(call, state, policies.as_deref(), is_dry_run));
-    let Verdict { result, effects } = if write.key.is(kinds::ADMISSION_POLICY) {
+    let Verdict { mut result, effects } = if write.key.is(kinds::ADMISSION_POLICY) {
         blocking::slow(|| muster_admission::admit(state, &author, write))
     } else {
         muster_admission::admit(state, &author, write)
     };
+    if let Some((accepted, delegation)) = result.as_mut().ok().zip(delegation) {
+        hub_access::grant(accepted, delegation);
+    }
     let mut violations = Vec::new();
     // Labels decide on the aggregation of roles; for jobs, only the body matters.
     if let Ok(Accepted { put, .. }) = &result

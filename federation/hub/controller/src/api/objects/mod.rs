@@ -8,6 +8,7 @@ pub mod delete;
 pub mod discover;
 mod fetch_rights;
 pub mod generated_names;
+mod hub_access;
 pub mod lookup;
 pub mod lost;
 pub mod members;

@@ -13,6 +13,7 @@ use muster_api::routes;
 use muster_kubeapi::path::Route;
 use muster_kubeapi::resource::Verb;
 use muster_kubeapi::status::Status;
+use muster_model::annotation;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::Instrument;
 
@@ -25,10 +26,14 @@ use crate::api::http::turn::Turn;
 
 /// Serves a batch at the leader, because forwarded proposals can overtake each other.
 ///
+/// A Job with hub access records its creator's credential, which is not forwarded. This replica serves such a batch itself,
+/// and keeps the order by waiting for each answer.
+///
 /// # Errors
 /// 400 for a batch that is malformed or too long, 503 without a leader.
 pub async fn answer(call: &Call, body: &Bytes) -> Answered {
-    if let Some(response) = proxy_out::write_at_leader(call, body).await? {
+    let needs_credential = String::from_utf8_lossy(body).contains(annotation::HUB_ACCESS);
+    if !needs_credential && let Some(response) = proxy_out::write_at_leader(call, body).await? {
         return Ok(response);
     }
     let Batch { requests } = parsed(body)?;
@@ -37,14 +42,18 @@ pub async fn answer(call: &Call, body: &Bytes) -> Answered {
             "requests: at most {REQUESTS_MAX} are allowed; send several batches"
         )));
     }
+    let mut answers = Vec::new();
     let mut tasks = Vec::new();
     let mut turn = Turn::default();
     for request in requests {
         let served = serve(Arc::clone(&call.api), head_of(call, &request, &turn), request.body, turn.clone());
-        tasks.push(AbortOnDropHandle::new(tokio::spawn(served.in_current_span())));
+        if needs_credential {
+            answers.push(served.await?);
+        } else {
+            tasks.push(AbortOnDropHandle::new(tokio::spawn(served.in_current_span())));
+        }
         turn = turn.next();
     }
-    let mut answers = Vec::new();
     for task in tasks {
         answers.push(task.await.map_err(|error| Status::internal(&error.to_string()))??);
     }

@@ -87,7 +87,7 @@ fn changed(state: &State) -> Event {
 async fn a_secret_goes_to_the_session_whose_attempt_names_it() {
     let world = world().await;
     let state = world.hub.stale();
-    let mut documents = TravellingDocuments::new(world.vault.clone());
+    let mut documents = TravellingDocuments::new(world.vault.clone(), world.certificates.clone());
     let own = full(vec![attempt(&state, "default", NAMES_IT, 1)]);
     assert_eq!(values(&documents.before(OWN, &own, &state)), ["1:", "k=hunter2-plain"]);
     let nothing = full(vec![attempt(&state, "default", "\"spec\":{}", 2)]);
@@ -109,7 +109,7 @@ async fn a_secret_goes_to_the_session_whose_attempt_names_it() {
 async fn what_cannot_be_opened_is_not_there_until_the_key_comes() {
     let world = world().await;
     let state = world.hub.stale();
-    let mut documents = TravellingDocuments::new(world.vault.clone());
+    let mut documents = TravellingDocuments::new(world.vault.clone(), world.certificates.clone());
     let kept = std::fs::read(world.key_file()).unwrap();
     std::fs::remove_file(world.key_file()).unwrap();
     add_key(&world.key_file()).unwrap();
@@ -151,7 +151,8 @@ async fn objects_travel_with_the_pods_that_they_select() {
         let object = json!({"metadata": {"name": name}, "spec": spec});
         assert_eq!(world.ask("POST", path, object.to_string()).await.code, 201);
     }
-    let (state, mut documents) = (world.hub.stale(), TravellingDocuments::new(world.vault.clone()));
+    let (state, mut documents) =
+        (world.hub.stale(), TravellingDocuments::new(world.vault.clone(), world.certificates.clone()));
     let own = full(vec![attempt(
         &state,
         "default",
@@ -176,7 +177,7 @@ async fn a_new_pod_security_label_reaches_the_attempts_of_its_namespace() {
     let on_host = r#""spec":{"template":{"spec":{"hostPID":true}}}"#;
     let before = world.hub.stale();
     let attempts = vec![attempt(&before, "default", on_host, 1), attempt(&before, "other", on_host, 2)];
-    let mut travelling = TravellingDocuments::new(world.vault.clone());
+    let mut travelling = TravellingDocuments::new(world.vault.clone(), world.certificates.clone());
     assert!(travelling.before(OWN, &full(attempts), &before).is_empty());
 
     let labels = r#"{"metadata":{"labels":{"pod-security.kubernetes.io/enforce":"baseline","a":"b"}}}"#;

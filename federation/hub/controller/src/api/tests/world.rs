@@ -45,6 +45,7 @@ pub(super) struct World {
     pub(super) sessions: Sessions,
     pub(super) streams: Streams,
     pub(super) vault: Vault,
+    pub(super) certificates: Certificates,
     pub(super) leader: leading::LeaderInbox,
     pub(super) uploads: Arc<Uploads>,
     pub(super) supplies: crate::supplies::Supplies,
@@ -115,6 +116,7 @@ impl World {
         let (mirrors, sessions, streams) =
             (Arc::<Mirrors>::default(), Sessions::default(), Streams::default());
         let leader = LeaderParts {
+            certificates: certificates.clone(),
             hub: hub.clone(),
             batches: published.batches,
             sessions: sessions.clone(),
@@ -135,20 +137,20 @@ impl World {
             leader: leader.clone(),
             vault: vault.clone(),
             certificates: certificates.clone(),
-            rotation: rotation(&hub, &vault, certificates),
+            rotation: rotation(&hub, &vault, certificates.clone()),
             config: Arc::new(config),
             uploads: Arc::clone(&uploads),
             denials: denials(&hub, &cancel),
         };
         let supplies = state.supplies();
-        let router = router_within(state, limits);
         let world = World {
-            router,
+            router: router_within(state, limits),
             hub,
             mirrors,
             sessions,
             streams,
             vault,
+            certificates,
             leader,
             uploads,
             supplies,

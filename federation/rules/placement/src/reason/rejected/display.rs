@@ -43,6 +43,7 @@ impl fmt::Display for Rejected {
             Rejected::NoJobFiles(why) => write!(f, "its pods get no working folder or outputs: {why}"),
             Rejected::CheckpointDirInImage => f.write_str("the checkpoint folder is relative to an image's"),
             Rejected::RunsAsRoot => f.write_str("may run commands as root, and the job has runAsNonRoot"),
+            Rejected::NoHubAccess => f.write_str("its pods are not known to reach the hub"),
             Rejected::NoTopology(label) => write!(f, "cannot keep the pods within one {label}"),
             Rejected::Architecture(rule) => write!(f, "no Node of it is known to match {rule}"),
             Rejected::Misfit => f.write_str("a member of its pool did not run such a job"),

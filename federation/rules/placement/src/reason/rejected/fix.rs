@@ -115,6 +115,7 @@ impl Rejected {
             Rejected::AgentTooOld(_) => "upgrade the member's agent to the version of the hub".to_owned(),
             Rejected::NoJobFiles(_) => "run the job without a working folder, setup and outputs".to_owned(),
             Rejected::RunsAsRoot => "run a current agent without root, or with images or uidRange".to_owned(),
+            Rejected::NoHubAccess => "set hubAccess: true in the member's entry if they do".to_owned(),
             Rejected::NoTopology(_) => "use a cluster whose Nodes have that label".to_owned(),
             Rejected::Architecture(_) => "select another kubernetes.io/arch, or add such a Node".to_owned(),
             Rejected::AvoidsArm => "select kubernetes.io/arch if the image runs on arm64".to_owned(),
