@@ -41,4 +41,5 @@ The tested members have simulated GPUs, and this setup:
   Without that class, a cache lasts only as long as its pod.
 - The [burst member](../operate/burst.md) is booted by the script of `aws-spot` and `gcp-spot`, in containers.
 - The Slurm site has no Apptainer. With it, jobs [run in their images](../operate/slurm.md#images).
+  Its compute nodes reach the hub, and its entry has [`hubAccess: true`](../run/drivers.md#where-a-driver-can-run).
 END

@@ -139,6 +139,18 @@ row_preemption() {
     eventually is_running borrower
 }
 
+row_driver() {
+    mkdir project
+    cat >project/drive <<END
+echo $WORD >sent
+muster run --name child --region $REGION --image $IMAGE --cpus 0.1 --workdir . -- sh -c 'busybox cp sent \$MUSTER_OUTPUT/echo'
+muster outputs job/child --to fetched
+busybox sed 's/^/fetched /' fetched/echo
+END
+    run driver '. ./drive' --workdir project --hub-access
+    logs driver "fetched $WORD"
+}
+
 row_serving() {
     local url
     mkdir -p weights/v1

@@ -14,8 +14,8 @@ mknod --mode 666 fuse c 10 229
 mount --bind fuse /dev/fuse
 start_registry
 registry=$!
-start_all
-join_site "interval: 2s, setup: ['export PATH=\$PATH:$SLURM_CACHE/apptainer/bin']" "images: {certificates: $PWD/site.pem}"
+start_all_with_route
+join_site "interval: 2s, setup: ['export PATH=\$PATH:$SLURM_CACHE/apptainer/bin']" "hubAccess: true, images: {certificates: $PWD/site.pem}"
 create_login "$REGISTRY"
 
 private() {
@@ -30,6 +30,7 @@ pulled=$(ls -i "$STATE"/slurm/images/*.sif)
 prints old private base:latest -- cat /version
 test "$(ls -i "$STATE"/slurm/images/*.sif)" = "$pulled"
 muster run -- test -e /usr/bin/sbatch
+prints 'job.batch/driver' private base:2 --name driver --hub-access -- muster get jobs -o name
 # The start scripts of NVIDIA's images write into the root. The next job sees nothing of that.
 prints new private base:2 -- sh -c 'echo new >/version && mkdir /made && cat /version'
 

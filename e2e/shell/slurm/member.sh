@@ -13,6 +13,14 @@ start_all() {
     cordon_simulated_member
 }
 
+# start_all_with_route: like start_all, but the compute nodes reach the hub.
+start_all_with_route() {
+    trap show_logs EXIT
+    start_site
+    launch_hub --listen 10.77.0.1
+    cordon_simulated_member
+}
+
 # join_site [SETTINGS]: the guest joins as `campus`, with this `slurm` section in its entry.
 join_site() {
     write_entry campus "slurm: {${1-}}, ${2-}"
