@@ -7,6 +7,8 @@ import time
 from pathlib import Path
 
 FOLDER = Path(__file__).parent
+# Pods may have their own namespaces, and then equal process ids.
+PROCESS = os.urandom(8).hex()
 loads = []
 
 
@@ -29,7 +31,7 @@ class Gate:
         self.folder.mkdir()
 
     def __call__(self, value=None):
-        (self.folder / f"{os.getpid()}.start").touch()
+        (self.folder / f"{PROCESS}.start").touch()
         deadline = time.monotonic() + 180
         while not (self.folder / "open").exists():
             assert time.monotonic() < deadline
@@ -37,7 +39,7 @@ class Gate:
         return value
 
     def starts(self):
-        return [int(path.stem) for path in self.folder.glob("*.start")]
+        return list(self.folder.glob("*.start"))
 
     def open(self):
         (self.folder / "open").touch()
@@ -82,7 +84,7 @@ def load(model):
 
 
 def predict(item):
-    return item, os.getpid(), list(loads)
+    return item, PROCESS, list(loads)
 
 
 def write_files():

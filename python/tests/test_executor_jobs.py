@@ -1,7 +1,6 @@
 """The executor's behaviour that has no counterpart in a process pool: Jobs, the queue, and faults of the fleet."""
 
 import json
-import operator
 import os
 import subprocess
 import sys
@@ -113,6 +112,14 @@ def test_a_dead_pod_fails_only_its_own_future():
         assert beside.result() == pool.submit(abs, -1).result() == 1
 
 
+def test_a_dead_pod_returns_its_finished_items_and_names_the_next():
+    with new_pool(2) as pool:
+        results = pool.map(lambda item: calls.die() if item == 4 else item, range(6))
+    assert [next(results) for _ in range(4)] == [0, 1, 2, 3]
+    with pytest.raises(muster.PodError, match="item 4 of the map.*signal 9"):
+        next(results)
+
+
 def test_retries_replace_a_dead_pod(tmp_path):
     with new_pool(retries=1) as pool:
         assert pool.submit(calls.die_once, tmp_path / "died").result() == "second try"
@@ -171,10 +178,14 @@ def test_futures_outlast_an_absent_hub(hub, eventually):
 
 
 def test_a_large_result_arrives_whole():
-    block = os.urandom(1 << 20)
+    def noise():
+        # The store would keep repeated bytes only once.
+        content = os.urandom(RESULT_MIB << 20)
+        return content, zlib.crc32(content)
+
     with muster.Executor() as pool:
-        result = pool.submit(operator.mul, block, RESULT_MIB).result()
-    assert zlib.crc32(result) == zlib.crc32(block * RESULT_MIB)
+        result, checksum = pool.submit(noise).result()
+    assert zlib.crc32(result) == checksum
 
 
 def test_another_python_is_refused():

@@ -5,6 +5,7 @@ from __future__ import annotations
 import concurrent.futures
 import operator
 import os
+import re
 import sys
 import time
 import weakref
@@ -52,6 +53,8 @@ class Executor(concurrent.futures.Executor):
             raise ValueError("max_workers must be greater than 0")
         if initializer is not None and not callable(initializer):
             raise TypeError("initializer must be a callable")
+        if not re.fullmatch("[a-z0-9][a-z0-9-]{0,39}", name):
+            raise ValueError(f"name={name!r}: write up to 40 lower-case letters, digits and dashes, such as 'my-pool'")
         _check_keywords(options)
         command = [word(python)] if isinstance(python, (str, os.PathLike)) else list(python)
         hub = hub_options(options)
@@ -118,10 +121,12 @@ class Executor(concurrent.futures.Executor):
     def _tasks(self, fn: object, parts: list[list[_Call]], group: object) -> list[Task]:
         """Pickle the calls of each pod. As in a process pool, a failure to do so becomes the future's exception."""
         tasks = []
+        items = 0
         try:
             function = self._pickle_function(fn)
             for calls in parts:
-                tasks.append(Task(function, dumps(calls), group))
+                tasks.append(Task(function, dumps(calls), group, first_item=items))
+                items += len(calls)
         except Exception as error:  # noqa: BLE001
             if sys.version_info >= (3, 11):
                 error.add_note(

@@ -122,16 +122,18 @@ def _settle(pod: Ended, folder: Path) -> None:
     elif pod.has_succeeded:
         pod.task.settle([], PodError(f"{pod} exited with 0, but its result is missing: {refusal}"))
     else:
-        pod.task.settle([], _death(pod))
+        pod.task.settle([], _death(pod, 0))
 
 
 def read_results(pod: Ended, path: Path) -> tuple[list[Any], BaseException | None]:
     """Return the values of the calls that have returned, and the exception that has ended the series, if any."""
     values: list[Any] = []
     with path.open("rb") as file:
-        while file.peek(1):
+        while True:
             try:
                 kind, content = pickle.load(file)
+            except (EOFError, pickle.UnpicklingError):
+                return values, _death(pod, len(values))
             except Exception as cause:  # noqa: BLE001
                 error = PodError(
                     f"the result of {pod} cannot be loaded here: {cause!r}; "
@@ -139,10 +141,11 @@ def read_results(pod: Ended, path: Path) -> tuple[list[Any], BaseException | Non
                 )
                 error.__cause__ = cause
                 return values, error
+            if kind == worker.END:
+                return values, None
             if kind != worker.VALUE:
                 return values, _failure(pod, kind, content)
             values.append(content)
-    return values, None
 
 
 def _failure(pod: Ended, kind: str, content: Any) -> BaseException:
@@ -173,8 +176,8 @@ def _load_error(pod: Ended, pickled: bytes, text: str) -> BaseException:
     return PodError(f"{pod} raised an exception that cannot be rebuilt here: {text.splitlines()[-1]}")
 
 
-def _death(ended: Ended) -> PodError:
-    """Describe a pod that has left no results, as far as the hub still knows it."""
+def _death(ended: Ended, results: int) -> PodError:
+    """Describe a pod that has left too few results, as far as the hub still knows it."""
     hub = flags(ended.job.hub)
     selector = f"job-name={ended.job.name},{INDEX_LABEL}={ended.index}"
     cause = "its pod is gone"
@@ -185,17 +188,22 @@ def _death(ended: Ended) -> PodError:
             last = max(pods, key=lambda pod: pod["metadata"]["creationTimestamp"])
             cause = _cause(last["status"])
             log = call(["logs", last["metadata"]["name"], f"--tail={_LOG_LINES}", *hub]).rstrip()
-    message = f"{ended} ended without a result ({cause}); {_see_why(ended)}"
+    item = "" if ended.task.group is None else f" for item {ended.task.first_item + results} of the map"
+    message = f"{ended} ended without a result{item} ({cause}); {_see_why(ended)}"
     return PodError(f"{message}. Its log ends with:\n{log}" if log else message)
 
 
 def _cause(status: dict[str, Any]) -> str:
     words = [status.get("reason")]
+    if status.get("reason") == "DeadlineExceeded":
+        words.append("a longer time= may help")
     for container in status.get("containerStatuses", []):
         end = container["state"].get("terminated")
         if end is None:
             continue
         words.extend([f"exit code {end['exitCode']}", end.get("reason"), end.get("message")])
+        if end.get("signal"):
+            words.append(f"killed by signal {end['signal']}")
         if end["exitCode"] in _EXIT_CODES_WITHOUT_PROGRAM:
             words.append(f"check that image= or python= gives the pod Python {PYTHON_VERSION}")
     return ", ".join(word for word in words if word and word != "Error")

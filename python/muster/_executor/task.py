@@ -15,11 +15,12 @@ class Task(Future[Any]):
     queue, or the user may press Ctrl-C. So it stays pending for the base class, and keeps that state itself.
     """
 
-    def __init__(self, function: bytes, calls: bytes, group: object = None) -> None:
+    def __init__(self, function: bytes, calls: bytes, group: object = None, first_item: int = 0) -> None:
         super().__init__()
         self.function = function
         self.calls = calls
         self.group = group
+        self.first_item = first_item
         self.values_before_error: list[Any] = []
         self._lock = threading.Lock()
         self._is_running = False

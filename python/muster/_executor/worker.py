@@ -1,7 +1,8 @@
 """The program of a pod: runs the calls of its index, and writes their results among its outputs.
 
 The file of results is a series of pickled pairs. Each call that returns adds `(VALUE, value)`. A failure ends the
-series with `(RAISED or UNPREPARED, (traceback, pickled exception))`. The file gets its name only when it is complete.
+series with `(RAISED or UNPREPARED, (traceback, pickled exception))`. Otherwise `(END, None)` follows the last call, so
+that the file of a pod that has died cannot pass for complete.
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ import cloudpickle
 
 RESULTS = "muster-results.pickle"
 VALUE = "value"
+END = "end"
 RAISED = "raised"
 UNPREPARED = "unprepared"
 OTHER_PYTHON = "other python"
@@ -77,11 +79,8 @@ def main(folder: str) -> int:
     """Run this pod's calls, and return its exit code."""
     if "MUSTER_OUTPUT" not in os.environ:
         sys.exit("this member stores no outputs, so it cannot return results; choose another with region=")
-    target = Path(os.environ["MUSTER_OUTPUT"], RESULTS).absolute()
-    partial = target.with_suffix(".partial")
-    with partial.open("wb") as file:
+    with Path(os.environ["MUSTER_OUTPUT"], RESULTS).open("wb") as file:
         has_succeeded = _run(Path(folder), file)
-    partial.rename(target)
     return 0 if has_succeeded else 1
 
 
@@ -103,7 +102,7 @@ def _run(folder: Path, file: BinaryIO) -> bool:
         failure_kind = RAISED
         for call in calls:
             _ResultPickler(file).dump((VALUE, _call(function, call, is_alone=len(calls) == 1)))
-            # A function that forks must not inherit buffered results, or its child could write them again.
+            # The next call may kill the pod.
             file.flush()
             complete_bytes = file.tell()
     except BaseException as error:  # noqa: BLE001
@@ -113,6 +112,7 @@ def _run(folder: Path, file: BinaryIO) -> bool:
         traceback.print_exc()
         pickle.dump((failure_kind, (traceback.format_exc(), _pickle_error(error))), file)
         return False
+    pickle.dump((END, None), file)
     return True
 
 
