@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 _SUBMISSION_LABEL = "python.muster.sh/submission"
 # A program that waits has work in progress, so it outlasts an upgrade or a restore of the hub.
 _WAIT_OUTAGE_SECONDS_MAX = 3600.0
+_EXPLAIN_AFTER_SECONDS = 15.0
 
 
 class Job:
@@ -65,6 +66,11 @@ class Job:
         try:
             # The first look shows whether the name still means this job.
             status = self._await(deadline, look_only=True)
+            explain_at = time.monotonic() + _EXPLAIN_AFTER_SECONDS
+            if status.state == "Waiting" and explain_at < deadline:
+                status = self._await(explain_at, look_only=False)
+                if status.state == "Waiting":
+                    log.warning("muster: job %s has not started: %s", self.name, status.message)
             if not status.has_ended and time.monotonic() < deadline:
                 status = self._await(deadline, look_only=False)
         except KeyboardInterrupt:
@@ -73,7 +79,8 @@ class Job:
         if not status.has_ended:
             raise TimeoutError(f"job {self.name} has not ended after {timeout} s: {status.message}")
         if check and status.error is not None:
-            raise JobFailedError(status.error, status)
+            advice = f"\nmuster.{self!r}.logs() has its output" if status.state == "Failed" else ""
+            raise JobFailedError(status.error + advice, status)
         return status
 
     def logs(self, index: int | None = None, *, tail: int | None = None) -> str:
@@ -89,18 +96,18 @@ class Job:
         return call(["logs", source, *limit, *flags(self.hub)])
 
     def metrics(self) -> dict[Any, Any]:
-        """Return the fields of the job's `metrics.json`, which is stored when its pod ends.
+        """Return the fields of `metrics.json` of a job that has ended.
 
         An array or a sweep returns the fields by index. A gang returns those of the first rank that has any.
         """
         status = self.status()
         if status.state == "Deleted":
             raise NotFoundError(f"job {self.name} was deleted; outputs() still fetches its files")
+        if not status.has_ended:
+            raise MusterError(f"job {self.name} has not ended; call wait() first, or status() for the indexes so far")
         by_index = {row.index: _metrics(row, status) for row in status.indexes}
         if status.is_array:
             return by_index
-        if not status.has_ended:
-            raise MusterError(f"job {self.name} has not ended, so its metrics are not stored yet; call wait() first")
         return next((fields for fields in by_index.values() if fields), {})
 
     def outputs(self, folder: StrPath | None = None, *, indexes: Iterable[int] | None = None) -> Path:

@@ -196,7 +196,10 @@ def _axis(name: str, values: object) -> str:
     texts = [word(value) for value in values]
     for text in texts:
         if "," in text or _is_range(text):
-            raise UsageError(f"sweep: {name}={text!r} would count as several values; write it without ',' or '..'")
+            raise UsageError(
+                f"sweep: {name}={text!r} would count as several values; "
+                "use another separator than ',' or '..', or pass such values to Executor.map"
+            )
     return ",".join(texts)
 
 

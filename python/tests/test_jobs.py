@@ -12,7 +12,7 @@ from pathlib import Path
 
 import muster
 import pytest
-from muster import _command
+from muster import _command, _job
 
 pytestmark = pytest.mark.usefixtures("hub")
 CHECKOUT = Path(__file__).parents[2]
@@ -96,6 +96,17 @@ def test_a_plan_answers_for_a_job_that_cannot_start(hub):
     assert muster.plan(array=4, time="1h", name="planned").cost == pytest.approx(4 * muster.plan(time="1h").cost)
     with pytest.raises(muster.NotFoundError):
         muster.Job("planned")
+
+
+def test_a_job_that_does_not_start_says_why(monkeypatch, caplog):
+    monkeypatch.setattr(_job, "_EXPLAIN_AFTER_SECONDS", 1)
+    job = muster.run(["true"], gpus=4096, array=2)
+    with pytest.raises(TimeoutError):
+        job.wait(timeout=8)
+    assert "has not started" in caplog.text
+    with pytest.raises(muster.MusterError, match="call wait"):
+        job.metrics()
+    job.cancel()
 
 
 def test_a_handle_never_means_a_later_job_of_its_name():
