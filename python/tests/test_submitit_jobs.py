@@ -93,7 +93,7 @@ def test_a_failed_node_ends_its_gang_with_its_own_exception(executor, hub):
     assert "PodFailurePolicy" in str(manifest(hub, job)["status"]["conditions"])
 
 
-def test_a_gang_keeps_all_files_through_a_preemption_and_a_timeout(executor, hub, eventually):
+def test_a_gang_keeps_all_files_through_a_preemption_and_a_timeout(executor, hub, eventually, caplog):
     loan = Loan(hub)
     executor.update_parameters(nodes=2, gpus_per_node=1, muster_queue=loan.queue)
     executor.update_parameters(timeout_min=1, muster_signal_delay_s=45)
@@ -104,6 +104,7 @@ def test_a_gang_keeps_all_files_through_a_preemption_and_a_timeout(executor, hub
     assert Path("shard-0").read_text() == Path("shard-1").read_text() == "210"
     assert "this job is preempted" in job.stderr()
     assert "this job is timed-out" in job.stderr()
+    assert "outputs" not in caplog.text
 
 
 def test_a_waiting_element_is_cancelled_and_the_last_one_deletes_the_job(executor, eventually, caplog):
@@ -126,6 +127,8 @@ def test_a_dropped_handle_can_cancel_its_job(executor, hub, eventually):
     job = executor.submit(block).cancel_at_deletion()
     name = job.job_id
     assert job.state == "PENDING"
+    eventually(lambda: "absent" in muster.Job(name).status().message)
+    assert "absent" in job.get_info()["Reason"]
     del job
     eventually(lambda: name not in hub.cli("get", "jobs"))
 

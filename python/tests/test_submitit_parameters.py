@@ -42,10 +42,21 @@ def test_parameters_of_slurm_apply_or_cause_a_warning():
     with pytest.warns(UserWarning, match="does not apply slurm_python;"):
         executor = submitit.AutoExecutor("logs", cluster="muster", slurm_python="py", slurm_max_num_timeout=7)
     with pytest.warns(UserWarning, match="does not apply slurm_gres, slurm_time;") as caught:
-        executor.update_parameters(slurm_gres="gpu:8", slurm_time="5:00", slurm_ntasks_per_node=4, mem_gb=1)
+        executor.update_parameters(slurm_gres="gpu:volta:8", slurm_time="5:00", slurm_ntasks_per_node=4, mem_gb=1)
     assert caught[0].filename == __file__
     assert executor.parameters == {"tasks_per_node": 4, "mem_gb": 1}
     assert executor._executor.max_num_timeout == 7
+
+
+def test_a_count_of_gpus_in_gres_applies():
+    assert parameters.of_other_clusters({"slurm_gres": "gpu:2"}, set()) == ({"gpus_per_node": 2}, [])
+
+
+def test_the_home_folder_is_not_sent_by_default(monkeypatch, tmp_path):
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("MUSTER_EXE", "false")
+    with pytest.raises(UsageError, match="set muster_workdir"):
+        submitit.AutoExecutor("logs", cluster="muster").submit(print)
 
 
 def test_other_clusters_keep_their_jobs_and_parameters():

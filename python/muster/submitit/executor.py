@@ -16,7 +16,7 @@ from submitit.core import core
 from submitit.core.utils import DelayedSubmission, FailedSubmissionError, JobPaths
 from submitit.slurm.slurm import SlurmExecutor
 
-from muster._errors import MusterError
+from muster._errors import MusterError, UsageError
 from muster._executor.code import PYTHON_VERSION, import_paths
 from muster._job import Job, submit
 from muster.submitit import absolute_paths, bundle, parameters
@@ -98,6 +98,11 @@ class MusterExecutor(core.Executor):
 
     def _places(self) -> Places:
         workdir = Path(self.parameters.get("workdir", ".")).resolve()
+        if "workdir" not in self.parameters and Path.home().resolve().is_relative_to(workdir):
+            raise UsageError(
+                f"the job would get a copy of {workdir}, with all keys in your home folder; "
+                "start the program in its project's folder, or set muster_workdir (hydra.launcher.workdir)"
+            )
         return Places(workdir, tuple(self._result_folders))
 
     def _plan(self, count: int) -> Plan:
@@ -205,7 +210,7 @@ class _ParameterNames(set[str]):
 def _adopt_from_auto_executor() -> dict[str, Any]:
     """Return the parameters of other clusters that apply here too, and warn about the rest.
 
-    `AutoExecutor` drops them before it calls a plugin, and has no hook. A program with `slurm_gres="gpu:8"` would run
+    `AutoExecutor` drops them before it calls a plugin, and has no hook. A program with `slurm_gpus_per_task=8` would run
     without GPUs and without a word, so this function reads the arguments from the frame of that call.
     """
     caller = sys._getframe(2)
@@ -215,8 +220,8 @@ def _adopt_from_auto_executor() -> dict[str, Any]:
     adopted, unused = parameters.of_other_clusters(given, AutoExecutor._valid_parameters())
     if unused:
         message = (
-            f"Muster does not apply {', '.join(unused)}; set shared parameters such as gpus_per_node and timeout_min, "
-            "or flags of `muster run` such as muster_queue and muster_setup"
+            f"Muster does not apply {', '.join(unused)}; a job gets GPUs only by gpus_per_node or muster_gpus, "
+            "and its place by flags of `muster run` such as muster_queue"
         )
         warnings.warn(message, stacklevel=5)
     return adopted

@@ -39,8 +39,8 @@ class MusterJob(core.Job[core.R]):
         while self.state == "PENDING" and time.monotonic() - began < _SILENT_WAIT_SECONDS:
             time.sleep(0.1)
         if self.state == "PENDING":
-            name = self.get_info("cache")["Job"]
-            log.warning("muster: job %s waits; `muster why job/%s` gives the reason", self.job_id, name)
+            info = self.get_info("cache")
+            log.warning("muster: job %s waits: %s; see `muster why job/%s`", self.job_id, info["Reason"], info["Job"])
         while not self.done():
             time.sleep(0.1)
 
@@ -89,9 +89,10 @@ class MusterJob(core.Job[core.R]):
         if self.paths.result_pickle.exists():
             return super()._get_outcome_and_result()
         info = self.get_info("cache")
+        ending = f"\nThe end of its log:\n{info['Log']}" if info["Log"] else ""
         raise UncompletedJobError(
             f"Job {self.job_id} (task: {self.task_id}) has not produced any output (state: {info['State']}, "
-            f"exit code: {info.get('ExitCode', 'none')}): {info['Reason']}\nThe end of its log:\n{info['Log']}"
+            f"exit code: {info.get('ExitCode', 'none')}): {info['Reason']}{ending}"
         )
 
     def _get_logs_string(self, name: str) -> str | None:

@@ -73,6 +73,8 @@ def of_other_clusters(given: Mapping[str, Any], shared: set[str]) -> tuple[dict[
         is_slurm_syntax = name == "time" and isinstance(value, str)
         if prefixed in _PORTABLE and not is_slurm_syntax:
             adopted[_PORTABLE[prefixed]] = value
+        elif prefixed == "slurm_gres" and (gpus := re.fullmatch(r"gpu:(\d+)", str(value))):
+            adopted["gpus_per_node"] = int(gpus[1])
         else:
             unused.append(prefixed)
     return adopted, unused

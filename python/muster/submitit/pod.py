@@ -111,8 +111,9 @@ class Pod:
         paths = self._paths(rank)
         paths.folder.mkdir(parents=True, exist_ok=True)
         if not paths.submitted_pickle.exists():
-            # The old time lets the pickle of a checkpoint win when the files of all nodes come back.
-            shutil.copy2(self._workdir / BUNDLE / f"call-{self._index}", paths.submitted_pickle)
+            shutil.copyfile(self._workdir / BUNDLE / f"call-{self._index}", paths.submitted_pickle)
+            # Each node has this copy, and the first node's checkpoint must count as newer on any clock.
+            os.utime(paths.submitted_pickle, (0, 0))
         self._echoes.append(Echo(paths.stdout, rank, "stdout"))
         if not self._plan.stderr_to_stdout:
             self._echoes.append(Echo(paths.stderr, rank, "stderr"))

@@ -28,13 +28,12 @@ class Saves:
         last = max(numbers, default=0)
         self._next = self._top / f"save-{last + 1}"
 
-        restored = self._top / f"save-{last}"
-        for part in sorted(restored.glob("[0-9]*"), reverse=True):
-            if part.name != self._node:
-                self._restore(part)
+        parts = _newest_parts(self._top / f"save-{last}")
+        for name, part in parts.items():
+            _link(part / name, workdir / name)
         # This node's earlier files must count as changed, so that its next save has them again.
-        self._unchanged = set(self._versions())
-        self._restore(restored / self._node)
+        own = {name for name, part in parts.items() if part.name == self._node}
+        self._unchanged = {version for version in self._versions() if version[0] not in own}
 
     def drop_restored(self) -> None:
         """Empty the checkpoint folder. Muster repeats a removal in a gang's other pods, so all must have restored."""
@@ -50,14 +49,18 @@ class Saves:
         """Let Muster store the save."""
         (self._next / SAVE_MARKER).write_text(self._next.name)
 
-    def _restore(self, part: Path) -> None:
-        for name in _files(part):
-            _link(part / name, self._workdir / name)
-
     def _versions(self) -> Iterator[tuple[Path, int, int]]:
         for name in _files(self._workdir):
             status = (self._workdir / name).lstat()
             yield name, status.st_size, status.st_mtime_ns
+
+
+def _newest_parts(save: Path) -> dict[Path, Path]:
+    """Return, for each file, the subfolder of the node that wrote it last."""
+    copies: list[tuple[int, Path, Path]] = []
+    for part in save.glob("[0-9]*"):
+        copies.extend(((part / name).lstat().st_mtime_ns, name, part) for name in _files(part))
+    return {name: part for _, name, part in sorted(copies)}
 
 
 def _files(top: Path) -> Iterator[Path]:

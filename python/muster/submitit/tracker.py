@@ -10,6 +10,7 @@ All that it knows is in submitit's folder, so a job works in another process too
 from __future__ import annotations
 
 import json
+import logging
 import os
 import pickle
 import pickletools
@@ -190,12 +191,15 @@ class Tracker:
 
     def _fetch(self, target: Path, indexes: list[int]) -> MusterError | None:
         """Return the error if the hub lacks some files. A member may still store them later."""
+        log.addFilter(_is_news)
         try:
             self._job.outputs(target, indexes=indexes if self._is_array else None)
         except MusterError as error:
             if error.exit_code != 1:
                 raise
             return error
+        finally:
+            log.removeFilter(_is_news)
         return None
 
     def _pod_folders(self, fetched: Path, index: int) -> list[Path]:
@@ -270,6 +274,12 @@ def _describe(status: Status, row: Index | None, *, is_array: bool) -> dict[str,
     if row and row.exit_code is not None:
         info["ExitCode"] = str(row.exit_code)
     return info
+
+
+def _is_news(record: logging.LogRecord) -> bool:
+    """Two warnings of `muster outputs` mislead here: a job's state tells of a failure, and saves carry earlier files."""
+    message = record.getMessage()
+    return "from a run that failed or was stopped" not in message and "left outputs too" not in message
 
 
 def _is_success(result: Path) -> bool:
