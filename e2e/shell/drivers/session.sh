@@ -42,7 +42,7 @@ set_up() {
 }
 
 members() {
-    refuses 'closed .*not known to reach the hub' muster run --plan --hub-access --region closed -- true
+    refuses 'closed .*not known to reach the hub' muster run --plan --hub-access --gpus 0 --region closed -- true
     muster run -d --name stuck --hub-access --region closed -- true
     eventually prints 'hubAccess: true' muster why stuck
 }
