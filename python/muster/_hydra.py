@@ -157,6 +157,8 @@ class _Run:
     def __call__(self) -> _Outcome:
         # The function may hide submitit's variables, so `checkpoint` cannot ask for these paths.
         self._paths = JobEnvironment().paths
+        # submitit's messages would otherwise end up in the program's own log file.
+        logging.getLogger("submitit").propagate = False
         Singleton.set_state(self.singletons)
         setup_globals()
         subdir = self._move_paths()

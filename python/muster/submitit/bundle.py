@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import inspect
+import marshal
 import shlex
 import shutil
 import sys
 from collections.abc import Mapping
 from importlib import import_module
 from pathlib import Path
+from types import CodeType
+
+import cloudpickle
 
 from muster._executor.code import copy_package
 from muster.submitit.layout import BUNDLE, Plan
@@ -18,6 +22,19 @@ _ENTRY_POINTS = """\
 executor = muster.submitit.executor:MusterExecutor
 job_environment = muster.submitit.environment:MusterJobEnvironment
 """
+
+
+class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
+    def reducer_override(self, value: object) -> object:
+        if isinstance(value, CodeType):
+            return marshal.loads, (marshal.dumps(value),)
+        return super().reducer_override(value)
+
+
+def dump(call: object, path: Path) -> None:
+    """Pickle a call with the names of its source files, which tracebacks need and cloudpickle may drop."""
+    with path.open("wb") as file:
+        _Pickler(file).dump(call)
 
 
 def write(folder: Path, plan: Plan, pickles: Mapping[int, Path]) -> None:

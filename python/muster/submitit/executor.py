@@ -150,7 +150,7 @@ class MusterExecutor(core.Executor):
             for call, path in zip(calls, pickles):
                 path.parent.mkdir(parents=True, exist_ok=True)
                 call.set_timeout(self.parameters.get("timeout_min", 0), self.max_num_timeout)
-                call.dump(path)
+                bundle.dump(call, path)
                 size += path.stat().st_size
                 if size > self.max_pickle_size_gb * 1024**3:
                     raise FailedSubmissionError(
