@@ -1,4 +1,4 @@
-//! `cargo xtask dist`: a tar archive and a Debian package of the same files, for this machine's architecture.
+//! `cargo xtask dist`: a tar archive and a Debian package of the same files, and a wheel, for this machine's architecture.
 //!
 //! The executable generates its own completions and man pages; the other files come from `packaging`.
 
@@ -8,8 +8,11 @@ use std::process::{Command, ExitCode, Stdio};
 
 use anyhow::{Context, ensure};
 
+use crate::tools::MATURIN;
 use crate::workspace::Workspace;
 
+/// Cargo's profile for the executable that is shipped.
+const PROFILE: &str = "dist";
 /// Files of the checkout, and their places below the installation prefix.
 const FILES: [(&str, &str); 6] = [
     ("packaging/apparmor/muster", "share/muster/apparmor/muster"),
@@ -28,24 +31,34 @@ const COMPLETIONS: [(&str, &str); 3] = [
 /// Flags of `cargo xtask dist`.
 #[derive(clap::Args)]
 pub struct Options {
-    /// Package this executable instead of building one
+    /// Package this executable instead of building one; this makes no wheel
     #[arg(long, value_name = "FILE")]
     executable: Option<PathBuf>,
+    /// Cargo's profile for the build
+    #[arg(long, default_value = PROFILE, conflicts_with = "executable")]
+    profile: String,
     /// Folder for the packages [default: packages in cargo's target folder]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
 }
 
-/// Builds both packages and prints their paths.
+/// Builds the packages and prints their paths.
 pub fn run(workspace: &Workspace, options: Options) -> anyhow::Result<ExitCode> {
-    let executable = std::path::absolute(options.executable.map_or_else(|| build(workspace), Ok)?)?;
-    let banner = output(Command::new(&executable).arg("--version"))?;
-    let version = banner.strip_prefix("muster ").and_then(|rest| rest.split_whitespace().next());
-    let version = version.context("--executable: not a build of muster")?;
     let out = std::path::absolute(match options.out {
         Some(out) => out,
         None => workspace.target()?.join("packages"),
     })?;
+    let executable = match options.executable {
+        Some(given) => std::path::absolute(given)?,
+        None => build_with_wheel(workspace, &options.profile, &out)?,
+    };
+    let banner = output(Command::new(&executable).arg("--version"))?;
+    let version = banner.strip_prefix("muster ").and_then(|rest| rest.split_whitespace().next());
+    let version = version.context("--executable: not a build of muster")?;
+    ensure!(
+        !banner.contains("client only"),
+        "--executable: this build has no hub and no agent; name a full one"
+    );
     let staging =
         Staging { workspace, version, folder: out.join(format!(".staging-{}", std::process::id())) };
     staging.install(&executable)?;
@@ -57,9 +70,21 @@ pub fn run(workspace: &Workspace, options: Options) -> anyhow::Result<ExitCode> 
 
 /// Builds the executable that is shipped. It needs only glibc 2.28.
 pub fn build(workspace: &Workspace) -> anyhow::Result<PathBuf> {
+    let executable = output(&mut portable_build(workspace, PROFILE)?)?;
+    Ok(executable.trim_end().into())
+}
+
+/// Builds the executable through maturin, which cannot package a finished one. maturin reports the wheel's path.
+fn build_with_wheel(workspace: &Workspace, profile: &str, out: &Path) -> anyhow::Result<PathBuf> {
+    let mut build = portable_build(workspace, profile)?;
+    build.arg(out).env("MATURIN", MATURIN.path()?);
+    Ok(output(&mut build)?.trim_end().into())
+}
+
+fn portable_build(workspace: &Workspace, profile: &str) -> anyhow::Result<Command> {
     let mut build = Command::new(workspace.root().join("packaging/portable-build"));
-    output(build.arg("dist").arg(workspace.target()?).current_dir(workspace.root()))?;
-    Ok(workspace.target()?.join("dist/muster"))
+    build.arg(profile).arg(workspace.target()?).current_dir(workspace.root());
+    Ok(build)
 }
 
 /// A temporary folder in the layout that dpkg's tools expect, with the installed files in `debian/tmp/usr`.

@@ -63,7 +63,7 @@ enum Command {
     /// Run a benchmark by name; arguments, output and exit code are its own
     #[command(disable_help_flag = true)]
     Bench(program::Arguments),
-    /// Build a tar archive and a Debian package
+    /// Build a wheel, a tar archive and a Debian package
     Dist(dist::Options),
     /// Build the OCI image, without Docker
     Image(image::Options),

@@ -99,7 +99,6 @@ const SANDBOXES: &[&str] = &[
     "e2e configuration::",
     "e2e replicas::clients::",
     "e2e upkeep::",
-    "e2e drivers::",
     "e2e expiry::",
     "e2e checkpoints::the_installed_command",
     "e2e features::a_process_member",

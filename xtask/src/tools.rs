@@ -33,6 +33,8 @@ pub const RUFF: Tool = Tool { name: "ruff", version: "0.16.9", fallback: Fallbac
 pub const MYPY: Tool = Tool { name: "mypy", version: "2.3.0", fallback: Fallback::Pip };
 /// The linter for shell scripts.
 pub const SHELLCHECK: Tool = Tool { name: "shellcheck", version: "0.11.0", fallback: Fallback::System };
+/// Builds the wheel.
+pub const MATURIN: Tool = Tool { name: "maturin", version: "1.17.3", fallback: Fallback::Pip };
 
 impl Tool {
     /// Returns the program's path, after installing it if necessary.
