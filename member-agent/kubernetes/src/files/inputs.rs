@@ -13,6 +13,9 @@ use super::{CHECKPOINT, FILES_PATH, OUTPUT, OUTPUT_PATH, WORKDIR, WORKDIR_PATH};
 use crate::objects::datasets;
 use crate::wrapper;
 
+/// Where a relative checkpoint folder lies in a Pod without a working folder.
+const CHECKPOINT_PARENT: &str = "/muster/checkpoint";
+
 /// A folder that is copied into a Pod.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FolderCopy {
@@ -83,7 +86,9 @@ pub(crate) fn copies(pod: &PodSpec, dataset_volume: Option<&Value>) -> Vec<Folde
             Some(Restore::Tree(tree)) => Source::Stored(tree.clone()),
             _ => Source::Empty,
         };
-        let path = Path::new(WORKDIR_PATH).join(&checkpoint.path).to_string_lossy().into_owned();
+        let has_workdir = copies.iter().any(|copy| copy.name == WORKDIR);
+        let parent = if has_workdir { WORKDIR_PATH } else { CHECKPOINT_PARENT };
+        let path = Path::new(parent).join(&checkpoint.path).to_string_lossy().into_owned();
         copies.push(FolderCopy { source, name: CHECKPOINT.to_owned(), path, is_shared });
     }
     if dataset_volume.is_none() {

@@ -370,10 +370,22 @@ fn has_recent_agent(demand: &Demand, member: &Member) -> Result<(), Rejected> {
     if demand.spec.constraints.demands.batch.has_options && member.cluster().has(Capability::OwnQueue) {
         needed = needed.max(level::BATCH_SCRIPTS);
     }
+    if leaves_checkpoint_place_open(demand) && member.cluster().has(Capability::AllPodFields) {
+        needed = needed.max(level::FETCHED_MODELS);
+    }
     if member.cluster().status.agent_level.0 < needed && !muster_model::mutant!(old_agents_get_any_job) {
         return Err(Rejected::AgentTooOld(needed));
     }
     Ok(())
+}
+
+/// Whether the member chooses where the checkpoint folder lies, as for a job that fetches a model. An older agent would
+/// not mount that folder in a Pod.
+fn leaves_checkpoint_place_open(demand: &Demand) -> bool {
+    let Some(dir) = demand.spec.checkpoint_dir() else { return false };
+    let has_workdir = demand.spec.rules.files.as_ref().is_some_and(|files| files.workdir.is_some());
+    let may_be_absolute = demand.spec.constraints.needs_kubernetes.is_some();
+    !dir.depends_on_image && !has_workdir && !may_be_absolute
 }
 
 /// A recent agent may still have a backend without working folders and outputs.

@@ -49,11 +49,13 @@ pub(super) fn read(
     let has_workdir = root.metadata("annotations", annotation::WORKDIR).some_text().is_some();
     let is_relative =
         programs(object, templates).any(|program| working_dir(program).join(&path).is_relative());
+    // The program that fetches a model finds the folder by its variable, wherever a member puts it.
+    let is_fetch = root.metadata("annotations", annotation::FETCH).is_set();
     Some(CheckpointDir {
         path: path.to_string_lossy().into(),
         settle: scalar::positive_duration(&settle, errors).unwrap_or(CheckpointDir::SETTLE),
         marker: marker.some_text().map(Arc::from),
-        depends_on_image: is_relative && !has_workdir,
+        depends_on_image: is_relative && !has_workdir && !is_fetch,
         source: source(&root, &resume, errors),
         original_indexes: root.metadata("annotations", annotation::INDEXES).text().into(),
     })
