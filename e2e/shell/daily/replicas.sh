@@ -59,7 +59,8 @@ for number in {1..60}; do
     ask "$STORY"
 done
 holds 'all(.failing | not)'
-both_answer
+# A replica that has just failed gets its requests by lot.
+eventually both_answer
 test ! -e failed
 
 echo "== the game day lost-site"
