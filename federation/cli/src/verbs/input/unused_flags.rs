@@ -180,6 +180,7 @@ mod tests {
         let mut found = Vec::new();
         collect(&crate::command_line(), "", &mut found);
         expect![[r#"
+            doctor
             apply
             run
             notebook
@@ -215,7 +216,6 @@ mod tests {
             idle
             idle postpone
             idle resume
-            doctor
             serve
             services
             cost

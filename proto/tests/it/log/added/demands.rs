@@ -54,14 +54,18 @@ fn delegation_of_a_job() {
     let mut spec = JobSpec::default();
     spec.rules.delegation = Some(Arc::new(delegation));
     assert_eq!(level::agent_level_of(&spec), level::HUB_ACCESS);
-    check_spec(Spec::Job(Arc::new(spec)), level::HUB_ACCESS, &expect![[r#"
+    check_spec(
+        Spec::Job(Arc::new(spec)),
+        level::HUB_ACCESS,
+        &expect![[r#"
         08011088d2b9c49f3420438a0199010a1d0a0c6a6f62732e6578616d706c6512
         067465616d2d611a05747261696e1248920145120408011001180630b0ea0142
         020a005200f20630ba1d2d0a036164611206766973696f6e1a1a0a1563726564
         656e7469616c732e6d75737465722e73681a013720092801180322003a036164
         614210feed00000000000000000000000000028201120a100a1b2c3d00004000
         8000000000000005
-    "#]]);
+    "#]],
+    );
 }
 
 #[test]
