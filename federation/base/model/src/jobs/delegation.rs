@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::{Epoch, Key, TimeMs};
 
-/// The user for whom a job's pods act. The hub takes it from the request that creates the job, never from its document.
+/// A job's creator, whose rights its pods use. The hub takes it from the request that creates the job, never from its document.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Delegation {
     /// The creator's name.

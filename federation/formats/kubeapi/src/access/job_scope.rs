@@ -39,7 +39,7 @@ pub struct JobScope {
 }
 
 impl JobScope {
-    /// Returns `None` for a user who is not a pod.
+    /// Returns the scope of a job's token, or `None` for any other login.
     pub fn of(identity: &Identity) -> Option<JobScope> {
         identity.groups.iter().find_map(|group| JobScope::parse(group))
     }

@@ -1,7 +1,7 @@
 //! The answer of `run`, `wait`, `retry` and `outputs` to `-o json`: a job, and the result of each of its indexes.
 //!
 //! The hub keeps no record per index, so the report joins four sources: the Job's status, its pods, its Runs and its stored
-//! files. The status alone decides what has succeeded. If another source cannot be read, its fields are null and a warning
+//! files. Success depends only on the status. If another source cannot be read, its fields are null and a warning
 //! says why, because a script needs the job's name and state most when something went wrong.
 
 mod costs;

@@ -24,7 +24,7 @@ const CHAIN_MAX: u32 = 4;
 /// The creator is warned if the pods lose their rights within this time.
 const SOON: DurationMs = DurationMs::from_secs(86_400);
 
-/// Returns the user for whom the pods of a new Job may act, if it asks for hub access.
+/// Returns the creator to record in a new Job that asks for hub access.
 ///
 /// # Errors
 /// 422 for an annotation that would have no effect, and 403 for a login that cannot be lent.

@@ -116,7 +116,7 @@ async fn of_job(args: OutputsArgs) -> anyhow::Result<Exit> {
     Box::pin(take(&args, &job, mirrors)).await
 }
 
-/// Prints the hub's list and the report. A user who may only list outputs gets a report with warnings.
+/// Prints the list of outputs and the report. Without the right to read jobs or pods, the report has warnings.
 async fn answer(args: &OutputsArgs, job: &TrackedJob, reporter: Reporter) -> anyhow::Result<Exit> {
     let stored = reporter.or_refuse(list(&job.api, &job.name).await.map_err(Into::into))?;
     let result = if args.to.is_some() {

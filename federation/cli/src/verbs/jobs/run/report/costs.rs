@@ -64,7 +64,7 @@ pub(super) fn divide(total: MicroUsd, runs: &[JobRun], pods: &[PodRecord]) -> BT
     shares
 }
 
-/// Each pod takes its part of what is left, so rounding loses nothing.
+/// Each share is computed from the remaining cost, so the rounded shares add up to the total.
 fn distribute(
     mut amount: MicroUsd,
     pods: &[&PodRecord],
