@@ -11,8 +11,12 @@ mount -t tmpfs none /etc/profile.d
 launch_hub
 cordon_simulated_member
 write_entry plain 'nodes: [{count: 1, cpu: 16, memory: 64Gi, gpu: {model: H100, count: 4}}]'
+echo 'touch "$HOME/has-logged-in"' >"$HOME/.bash_profile"
 launch_agent plain
 until_ready plain
+# A user's profile can hang, so the start of an agent must not depend on it.
+test ! -e "$HOME/has-logged-in"
+rm "$HOME/.bash_profile"
 
 what_needs_slurm_is_refused() {
     refuses 'several nodes.*needs a Slurm member' submit wide 'srun true' --nodes 2

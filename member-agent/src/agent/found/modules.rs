@@ -13,9 +13,12 @@ use crate::config::BackendSettings;
 const PATIENCE: Duration = Duration::from_secs(15);
 /// A profile that ends the shell is unlikely to use this exit code.
 const FOUND: i32 = 42;
-const MISSING: i32 = 43;
 
-/// Asks a login shell, because `module` is a function that a profile defines. Pods in images do not see the machine's.
+/// Asks a shell, because `module` is a function that a profile defines. Pods in images do not see the machine's.
+///
+/// The agent waits for the answer at each start, so it avoids its user's own profile. Those are slow and have effects:
+/// that of pyenv takes a lock, which a killed agent would leave behind, and each later login would wait a minute for it.
+/// Only the jobs of a Slurm site all start from that profile, so there it is the second choice.
 pub(super) async fn has_modules(own: Capabilities, settings: &BackendSettings) -> bool {
     let has_only_images = settings.process.images.as_ref().is_some_and(|images| !images.allows_host_commands);
     let runs_on_machine =
@@ -27,18 +30,18 @@ pub(super) async fn has_modules(own: Capabilities, settings: &BackendSettings) -
     if settings.slurm.setup.iter().any(|line| line.starts_with("module ")) {
         return true;
     }
-    let question = format!("command -v module && exit {FOUND}; exit {MISSING}");
-    match exit_code(["-lc", &question]).await {
-        Some(FOUND) => true,
-        Some(MISSING) => false,
-        _ => exit_code(["-c", &format!(". /etc/profile; {question}")]).await == Some(FOUND),
+    let question = format!("command -v module && exit {FOUND}");
+    if is_found(["-c", &format!(". /etc/profile; {question}")]).await {
+        return true;
     }
+    own.has(Capability::OwnQueue) && is_found(["-lc", &question]).await
 }
 
-async fn exit_code(arguments: [&str; 2]) -> Option<i32> {
+async fn is_found(arguments: [&str; 2]) -> bool {
     let variables = INHERITED.iter().filter_map(|name| Some((name, std::env::var_os(name)?)));
     let mut shell = Command::new("bash");
     shell.args(arguments).env_clear().envs(variables).kill_on_drop(true);
     shell.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    tokio::time::timeout(PATIENCE, shell.status()).await.ok()?.ok()?.code()
+    let ended = tokio::time::timeout(PATIENCE, shell.status()).await;
+    matches!(ended, Ok(Ok(status)) if status.code() == Some(FOUND))
 }

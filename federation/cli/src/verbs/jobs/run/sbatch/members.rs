@@ -10,7 +10,7 @@ use crate::exit::Failure;
 const NO_SLURM: &str = "the script needs a Slurm member, and the hub has none; join a site with `muster cluster join NAME \
                         --slurm`, or start the program with `muster run`, which has --nodes";
 const NO_MODULES: &str = "the script calls `module`, and no member that could run it has that; provide its software with \
-                          --image or --setup, and `module` is skipped";
+                          --image or --setup, and `module` is skipped, or label a member that has it muster.sh/modules=true";
 
 /// Checks the job's selector against the members. The check is skipped if the user may not list members.
 pub(super) async fn check(api: &Api, manifest: &mut Value) -> Result<(), Failure> {
