@@ -20,6 +20,7 @@ class Link:
         self.hub_port = hub_port
         self.is_cut = False
         self.sockets = set()
+        self.accepted = 0
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.port = self.listener.getsockname()[1]
         threading.Thread(target=self._accept, daemon=True).start()
@@ -33,6 +34,7 @@ class Link:
     def _accept(self):
         while True:
             client, _ = self.listener.accept()
+            self.accepted += 1
             threading.Thread(target=self._serve, args=(client,), daemon=True).start()
 
     def _serve(self, client):
@@ -72,6 +74,10 @@ class Hub:
     def cli(self, *arguments):
         """Run a command that must succeed, and return its output."""
         return subprocess.run(["muster", *arguments], check=True, stdout=subprocess.PIPE, text=True).stdout
+
+    def count_connections(self):
+        """Return the number of connections that clients have opened so far."""
+        return self._link.accepted
 
     @contextlib.contextmanager
     def away(self):

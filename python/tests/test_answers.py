@@ -76,11 +76,15 @@ def test_a_batch_script_keeps_its_braces(hub):
     assert "{SLURM_ARRAY_TASK_ID}" in hub.cli("logs", "job/braces")
 
 
-def test_a_sweep_above_the_limit_of_tables_is_reported_whole():
+def test_a_sweep_above_the_limit_of_tables_is_reported_whole(hub):
     script = """echo '{"n": {n}}' >$MUSTER_OUTPUT/metrics.json; test {n} != 5"""
-    report = ask("run --sweep n=0..1000 --parallelism 16", script, exit_code=1)
+    report = ask("run --name wide --sweep n=0..1000 --parallelism 16", script, exit_code=1)
     rows = report["indexes"]
     assert [row["metrics"] for row in rows] == [{"n": n} for n in range(1001)]
     assert [row["index"] for row in rows if row["exitCode"] != 0] == [5]
     assert all(row["member"] for row in rows)
     assert sum(Decimal(row["cost"]) for row in rows) == Decimal(report["cost"])
+
+    before = hub.count_connections()
+    assert ask("wait wide", exit_code=1)["indexes"] == rows
+    assert hub.count_connections() - before < len(rows) / 2

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 use tower::BoxError;
 
-use super::login::{Credential, cause};
+use super::login::{Connections, Credential, cause};
 use super::repeat::Effect;
 use super::replicas::{Choice, PROBE_LIFE, Replica, Replicas};
 use super::{expiry, ways};
@@ -37,6 +37,7 @@ const ABANDONED: &str = "the replica has stopped answering, or has lost its peer
 pub struct Exchange<'a> {
     pub replicas: &'a Arc<Replicas>,
     pub credential: &'a Credential,
+    pub connections: Connections,
     pub request: Request,
     pub effect: Effect,
     pub reading: Reading,
@@ -150,7 +151,7 @@ impl Exchange<'_> {
     async fn send_to(&self, replica: &Arc<Replica>) -> Result<Outcome, Failure> {
         let mut request = self.request.try_clone().expect("bodies are in memory");
         *request.url_mut() = replica.url(self.request.url().path(), self.request.url().query());
-        let answer = match self.credential.send(request).await? {
+        let answer = match self.credential.send(request, self.connections).await? {
             Ok(response) => self.read(replica, response).await,
             Err(error) => match expiry::refused_handshake(&error) {
                 Some(refusal) => return Err(refusal),

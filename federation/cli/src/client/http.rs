@@ -32,6 +32,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(75);
 pub struct Api {
     replicas: Arc<Replicas>,
     credential: Arc<Credential>,
+    connections: Connections,
     idempotency_key: Option<String>,
     effect: Option<Effect>,
     /// The namespace of the context.
@@ -69,14 +70,15 @@ impl Api {
             .server
             .parse()
             .map_err(|_| invalid(&format!("server {:?} is not a URL", target.server)))?;
-        let credential = Arc::new(match Plugin::of(target, &server, connections)? {
+        let credential = Arc::new(match Plugin::of(target, &server)? {
             Some(plugin) => Credential::Renewed(Box::new(plugin), Mutex::default()),
-            None => Credential::Fixed(Login::of(target, connections)?),
+            None => Credential::Fixed(Login::of(target)?),
         });
         let replicas = Arc::new(Replicas::new(target)?);
         Ok(Api {
             replicas,
             credential,
+            connections,
             idempotency_key: None,
             effect: None,
             namespace: target.namespace.clone(),
@@ -91,6 +93,11 @@ impl Api {
     /// Returns a client for a request whose path does not tell its effect, such as a batch.
     pub fn with_effect(&self, effect: Effect) -> Api {
         Api { effect: Some(effect), ..self.clone() }
+    }
+
+    /// Returns a client that keeps its connections, for many reads that the caller repeats after a failure.
+    pub fn with_kept_connections(&self) -> Api {
+        Api { connections: Connections::Kept, ..self.clone() }
     }
 
     /// Returns the URL to which the last request went.
@@ -230,9 +237,8 @@ impl Api {
             {
                 set(&mut request, HeaderName::from_static("idempotency-key"), &key)?;
             }
-            Exchange { replicas: &self.replicas, credential: &self.credential, request, effect, reading }
-                .run()
-                .await
+            let Api { replicas, credential, connections, .. } = self;
+            Exchange { replicas, credential, connections: *connections, request, effect, reading }.run().await
         })
     }
 }

@@ -30,12 +30,12 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The idle connections of a client that keeps them.
 const KEPT_MAX: usize = 6;
 
-/// Whether a client keeps its connections.
-#[derive(Clone, Copy, PartialEq, Eq)]
+/// Whether a request may use the connection of an earlier one.
+#[derive(Clone, Copy)]
 pub enum Connections {
     /// Each request gets a new connection, so that it never goes to a replica that has ended since the last one.
     Fresh,
-    /// Requests share connections, which spares the hub a handshake for each poll.
+    /// Requests share connections, which spares the hub a handshake for each of them.
     Kept,
 }
 
@@ -49,7 +49,8 @@ pub enum Credential {
 /// An HTTP client with one credential.
 #[derive(Clone)]
 pub struct Login {
-    ways: Ways,
+    fresh: Ways,
+    kept: Ways,
     authorization: Option<HeaderValue>,
     /// When the credential was obtained.
     pub obtained: Instant,
@@ -60,7 +61,6 @@ pub struct Plugin {
     exec: ExecConfig,
     server: Uri,
     authorities: Vec<CertificateDer<'static>>,
-    connections: Connections,
 }
 
 impl Credential {
@@ -68,63 +68,63 @@ impl Credential {
     pub async fn send(
         &self,
         request: reqwest::Request,
+        connections: Connections,
     ) -> Result<reqwest::Result<reqwest::Response>, Failure> {
         match self {
-            Credential::Fixed(login) => Ok(login.send(request).await),
-            Credential::Renewed(plugin, last) => Box::pin(send_renewing(request, plugin, last)).await,
+            Credential::Fixed(login) => Ok(login.send(request, connections).await),
+            Credential::Renewed(plugin, last) => {
+                Box::pin(send_renewing(request, connections, plugin, last)).await
+            }
         }
     }
 }
 
 impl Login {
     /// Logs in with the certificate or the token that the kubeconfig holds.
-    pub fn of(target: &Target, connections: Connections) -> Result<Login, Failure> {
+    pub fn of(target: &Target) -> Result<Login, Failure> {
         let builder = trusting(target)?;
         let Some((certificate, key)) = &target.identity else {
             let header = target.token.as_ref().map(|token| HeaderValue::try_from(format!("Bearer {token}")));
             let header =
                 header.transpose().map_err(|error| Failure::usage(format!("kubeconfig: token: {error}")))?;
-            return Login::new(builder.with_no_client_auth(), header, connections);
+            return Login::new(builder.with_no_client_auth(), header);
         };
         let chain = CertificateDer::pem_slice_iter(certificate).collect::<Result<Vec<_>, _>>();
         let chain = chain.map_err(|error| invalid(&format!("client certificate: {error}")))?;
         let key =
             PrivateKeyDer::from_pem_slice(key).map_err(|error| invalid(&format!("client key: {error}")))?;
         let tls = builder.with_client_auth_cert(chain, key);
-        Login::new(tls.map_err(|error| invalid(&format!("client certificate: {error}")))?, None, connections)
+        Login::new(tls.map_err(|error| invalid(&format!("client certificate: {error}")))?, None)
     }
 
     /// Sends a request with this credential.
-    pub async fn send(&self, mut request: reqwest::Request) -> reqwest::Result<reqwest::Response> {
+    pub async fn send(
+        &self,
+        mut request: reqwest::Request,
+        connections: Connections,
+    ) -> reqwest::Result<reqwest::Response> {
         if let Some(mut header) = self.authorization.clone() {
             header.set_sensitive(true);
             request.headers_mut().insert(AUTHORIZATION, header);
         }
-        self.ways.send(request).await
+        let ways = match connections {
+            Connections::Fresh => &self.fresh,
+            Connections::Kept => &self.kept,
+        };
+        ways.send(request).await
     }
 
-    fn new(
-        mut tls: ClientConfig,
-        authorization: Option<HeaderValue>,
-        connections: Connections,
-    ) -> Result<Login, Failure> {
+    fn new(mut tls: ClientConfig, authorization: Option<HeaderValue>) -> Result<Login, Failure> {
         tls.alpn_protocols = vec![b"http/1.1".to_vec()];
-        let builder = move || {
-            Client::builder()
-                .tls_backend_preconfigured(tls.clone())
-                .connect_timeout(CONNECT_TIMEOUT)
-                .pool_max_idle_per_host(if connections == Connections::Kept { KEPT_MAX } else { 0 })
-                .redirect(reqwest::redirect::Policy::none())
-                .retry(reqwest::retry::never())
-        };
-        let ways = Ways::new(builder).map_err(|error| invalid(&cause(&error)))?;
-        Ok(Login { ways, authorization, obtained: Instant::now() })
+        let fresh = ways(tls.clone(), 0)?;
+        let kept = ways(tls, KEPT_MAX)?;
+        Ok(Login { fresh, kept, authorization, obtained: Instant::now() })
     }
 }
 
 impl Plugin {
     /// Returns the target's plugin, unless the target has a credential of its own.
-    pub fn of(target: &Target, server: &Uri, connections: Connections) -> Result<Option<Plugin>, Failure> {
+    pub fn of(target: &Target, server: &Uri) -> Result<Option<Plugin>, Failure> {
         if target.identity.is_some() || target.token.is_some() {
             return Ok(None);
         }
@@ -133,7 +133,7 @@ impl Plugin {
         if !std::io::stdin().is_terminal() {
             exec.interactive_mode = Some(ExecInteractiveMode::Never);
         }
-        Ok(Some(Plugin { exec, server: server.clone(), authorities: authorities(target)?, connections }))
+        Ok(Some(Plugin { exec, server: server.clone(), authorities: authorities(target)? }))
     }
 
     /// Runs the plugin. There is no timeout, because it may wait for the user.
@@ -143,10 +143,10 @@ impl Plugin {
         config.auth_info.exec = Some(self.exec.clone());
         if let Some(header) = token(config.clone()).await.map_err(|error| self.failure(&error))? {
             let tls = ClientConfig::builder().with_root_certificates(roots(&self.authorities)?);
-            return Login::new(tls.with_no_client_auth(), Some(header), self.connections);
+            return Login::new(tls.with_no_client_auth(), Some(header));
         }
         let tls = certificate(config).await.map_err(|error| self.failure(&error))?;
-        Login::new(tls, None, self.connections)
+        Login::new(tls, None)
     }
 
     /// The library's own texts quote the plugin's output and environment, which may hold secrets.
@@ -181,20 +181,33 @@ impl Plugin {
     }
 }
 
+fn ways(tls: ClientConfig, idle_max: usize) -> Result<Ways, Failure> {
+    let builder = move || {
+        Client::builder()
+            .tls_backend_preconfigured(tls.clone())
+            .connect_timeout(CONNECT_TIMEOUT)
+            .pool_max_idle_per_host(idle_max)
+            .redirect(reqwest::redirect::Policy::none())
+            .retry(reqwest::retry::never())
+    };
+    Ways::new(builder).map_err(|error| invalid(&cause(&error)))
+}
+
 /// Sends a request, and repeats it once with a new credential if the hub refuses the last one. The hub has executed nothing then.
 async fn send_renewing(
     request: reqwest::Request,
+    connections: Connections,
     plugin: &Plugin,
     last: &Mutex<Option<Login>>,
 ) -> Result<reqwest::Result<reqwest::Response>, Failure> {
     let repeated = request.try_clone().expect("bodies are in memory");
     let login = login_after(None, plugin, last).await?;
-    let response = login.send(request).await;
+    let response = login.send(request, connections).await;
     if !response.as_ref().is_ok_and(|response| response.status() == StatusCode::UNAUTHORIZED) {
         return Ok(response);
     }
     let login = login_after(Some(login.obtained), plugin, last).await?;
-    Ok(login.send(repeated).await)
+    Ok(login.send(repeated, connections).await)
 }
 
 /// Returns a login that is newer than the refused one. Concurrent requests share one run of the plugin.

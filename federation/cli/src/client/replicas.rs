@@ -71,8 +71,7 @@ impl Replicas {
         let current = Replica::at(&target.server).ok_or_else(no_url)?;
         let mut known = Known { all: vec![Arc::clone(&current)], current };
         known.replace(&target.addresses());
-        let anonymous =
-            Login::of(&Target { identity: None, token: None, ..target.clone() }, Connections::Kept)?;
+        let anonymous = Login::of(&Target { identity: None, token: None, ..target.clone() })?;
         Ok(Replicas {
             server: target.server.clone(),
             list: target.list.clone(),
@@ -217,7 +216,7 @@ impl Replicas {
     async fn probe(&self, replica: &Replica) -> reqwest::Result<Health> {
         let mut request = Request::new(Method::GET, replica.url("/readyz", None));
         *request.timeout_mut() = Some(PROBE_TIMEOUT);
-        let response = self.anonymous.send(request).await?;
+        let response = self.anonymous.send(request, Connections::Kept).await?;
         // A proxy that refuses anonymous requests says nothing against the hub behind it.
         let health = if response.status().is_server_error() { Health::NotReady } else { Health::Ready };
         // Only a connection whose answer was read is used again.

@@ -91,12 +91,14 @@ impl Hub for Api {
         let is_pack = uri.rsplit('/').nth(1) == Some("packs");
         let content_type = if is_pack { "application/octet-stream" } else { JSON };
         let body = (!body.is_empty()).then_some((content_type, body));
+        // Each small tree takes four reads, and a handshake costs more than any of them.
+        let api = if method == Method::GET { self.with_kept_connections() } else { self.clone() };
         let reply = if is_pack {
-            let exchange = async { collect(Api::send(self, method, &uri, "*/*", body).await?).await };
+            let exchange = async { collect(Api::send(&api, method, &uri, "*/*", body).await?).await };
             let late = |_| Failure::unreachable("a pack did not arrive within 10 minutes; check the network");
             tokio::time::timeout(PACK_TIMEOUT, exchange).await.map_err(late).and_then(|reply| reply)
         } else {
-            self.request_as(method, &uri, JSON, body).await
+            api.request_as(method, &uri, JSON, body).await
         };
         match reply {
             Ok(reply) => Ok((reply.status, reply.body)),
