@@ -39,7 +39,7 @@ struct ProbedRun {
     spec: Arc<GameDaySpec>,
     readings: mpsc::Receiver<Input>,
     answering: watch::Receiver<Vec<Arc<str>>>,
-    _tasks: JoinSet<()>,
+    tasks: JoinSet<()>,
 }
 
 impl Prober {
@@ -87,7 +87,7 @@ impl Prober {
             day.is_none_or(|day| day.run.started != run.started || *day.spec != run.spec)
         };
         if let Some(ended) = self.run.take_if(is_outdated) {
-            tokio::spawn(test_jobs::clean_up(self.hub.clone(), ended.spec.canary()));
+            tokio::spawn(ended.clean_up(self.hub.clone()));
         }
         if self.run.is_none() {
             self.run = day.map(|day| self.start(day));
@@ -103,7 +103,15 @@ impl Prober {
             let check = Check { hub: self.hub.clone(), spec: Arc::clone(day.spec), probe };
             tasks.spawn(check.repeat(conditions::Asker::new(self.allowed.clone()), sender.clone()));
         }
-        ProbedRun { started: day.run.started, spec: Arc::clone(day.spec), readings, answering, _tasks: tasks }
+        ProbedRun { started: day.run.started, spec: Arc::clone(day.spec), readings, answering, tasks }
+    }
+}
+
+impl ProbedRun {
+    /// Deletes the probes' jobs. An aborted task runs on to its next await, and may still submit one, so this waits first.
+    async fn clean_up(mut self, hub: Hub) {
+        self.tasks.shutdown().await;
+        test_jobs::clean_up(hub, self.spec.canary()).await;
     }
 }
 
