@@ -11,8 +11,9 @@ import os
 import re
 import sys
 import traceback
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, is_dataclass
 from pathlib import Path
 from typing import Any
 
@@ -125,7 +126,8 @@ class Sweep:
             folder = str(config.hydra.sweep.dir)
             place = executor.bring_back(folder)
             runs.append(_Run(self.context, self.function, config, singletons, place, os.path.isabs(folder)))
-        return executor.submit_array(runs)
+        with _plugin_schemas_by_value():
+            return executor.submit_array(runs)
 
     def _warn_about_variables(self, config: DictConfig) -> None:
         """An interpolation with a default would take that in the pod, without an error."""
@@ -198,6 +200,20 @@ class _Executor(MusterExecutor):
     def _user_values(self, call: DelayedSubmission) -> object:
         assert isinstance(call.function, _Run)
         return _task_config(call.function.config)
+
+
+@contextmanager
+def _plugin_schemas_by_value() -> Iterator[None]:
+    """Hydra's state refers to the config classes of all installed plugins, such as sweepers, which a pod may lack."""
+    registered = cloudpickle.list_registry_pickle_by_value()
+    with ExitStack() as stack:
+        for name, module in list(sys.modules.items()):
+            if not name.startswith("hydra_plugins.") or name in registered:
+                continue
+            if any(is_dataclass(value) and value.__module__ == name for value in vars(module).values()):
+                cloudpickle.register_pickle_by_value(module)
+                stack.callback(cloudpickle.unregister_pickle_by_value, module)
+        yield
 
 
 def _task_config(config: DictConfig) -> object:

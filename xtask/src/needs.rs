@@ -56,14 +56,14 @@ pub static NEEDS: &[Need] = &[
     need("network tools", "has /usr/sbin/ip /usr/sbin/iptables", &[SANDBOXES, CLUSTERS]).apt("iproute2 iptables"),
     need("mkfs.ext4", "has /sbin/mkfs.ext4", &[&["e2e power_loss::"]]).apt("e2fsprogs"),
     need("Perl", "has /usr/bin/perl", &[&[PROTECTIONS, "mutants"]]).apt("perl-base"),
-    need("a registry and sshd", "has docker-registry htpasswd zstd /usr/sbin/sshd", &[&[IMAGES, "training", "features", "slurm"]])
+    need("a registry and sshd", "has docker-registry htpasswd zstd /usr/sbin/sshd", &[&[IMAGES, "training", "features", "slurm", "python"]])
         .apt("docker-registry apache2-utils zstd openssh-server"),
     need("packaging tools", "has dpkg-shlibdeps systemd-analyze", &[&["e2e package::", "outages", "wheel"]]).apt("dpkg-dev systemd"),
     // The probes of Ray's Pods use wget.
     need("a container runtime", "has containerd /usr/sbin/runc /usr/lib/cni/bridge wget", &[CLUSTERS])
         .apt("containerd runc containernetworking-plugins wget"),
     // bindfs plays a shared folder that caches attributes.
-    need("Slurm", "has sbatch munge bindfs /usr/sbin/slurmctld /usr/sbin/slurmd /usr/sbin/slurmdbd /usr/sbin/mariadbd", &[&["e2e slurm::", "slurm", "features"]])
+    need("Slurm", "has sbatch munge bindfs /usr/sbin/slurmctld /usr/sbin/slurmd /usr/sbin/slurmdbd /usr/sbin/mariadbd", &[&["e2e slurm::", "slurm", "features", "python"]])
         .apt("slurm-client munge bindfs slurmctld slurmd slurmdbd mariadb-server"),
     need("Lmod", "has /usr/share/lmod/lmod/libexec/lmod", &[&["slurm"]]).apt("lmod"),
     need("HAProxy", "has /usr/sbin/haproxy", &[&["outages"]]).apt("haproxy"),

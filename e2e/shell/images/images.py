@@ -1,4 +1,4 @@
-"""Builds the images of the sessions, and pushes them to $REGISTRY. With `bench` or `programs`, those of that session instead."""
+"""Builds the images of the sessions, and pushes them to $REGISTRY. An argument selects those of one session instead."""
 
 import base64
 import gzip
@@ -175,5 +175,7 @@ if __name__ == "__main__":
         push_for_bench(int(sys.argv[2]), int(sys.argv[3]))
     elif sys.argv[1:2] == ["programs"]:
         push_for_programs(pathlib.Path(sys.argv[2]))
+    elif sys.argv[1:2] == ["python"]:
+        push("python", [pathlib.Path(sys.argv[2]).read_bytes()], {"User": "4711"})
     else:
         push_for_tests()

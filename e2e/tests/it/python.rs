@@ -9,9 +9,13 @@ use crate::sandbox::{self, Network};
 const TIME_MAX: Duration = Duration::from_secs(40 * 60);
 
 fn pytest(markers: &str) {
+    passes(&format!("pytest.sh -m '{markers}'"));
+}
+
+fn passes(session: &str) {
     let Some([python, kubectl]) = or_skip([Tool::Pytest, Tool::Kubectl134]) else { return };
     if sandbox::is_available() {
-        let script = format!(r#". "$CHECKOUT/e2e/shell/python/pytest.sh" -m '{markers}'"#);
+        let script = format!(r#". "$CHECKOUT"/e2e/shell/python/{session}"#);
         let programs = [("pytest-python", &*python), ("kubectl", &*kubectl)];
         sandbox::run_within(TIME_MAX, Network::Own, &script, &programs)
             .unwrap_or_else(|output| panic!("{output}"));
@@ -24,8 +28,22 @@ fn the_quick_tests_pass() {
 }
 
 mod full {
+    use super::*;
+
     #[test]
     fn the_other_tests_pass() {
-        super::pytest("not quick");
+        pytest("not quick");
+    }
+
+    #[test]
+    fn functions_run_in_an_image_with_only_python() {
+        passes("in_image.sh");
+    }
+
+    #[test]
+    fn functions_run_on_a_slurm_site() {
+        let Some([python]) = or_skip([Tool::Pytest]) else { return };
+        let program = format!("pytest-python={}", python.display());
+        crate::slurm::passes("", &[&program, "../python/on_site.sh"]);
     }
 }

@@ -2,13 +2,11 @@
 # The column of a cluster whose agent runs inside it. Arguments select rows.
 . "$CHECKOUT/e2e/shell/kube/common.sh"
 . "$CHECKOUT/e2e/shell/features/fleet_model.sh"
+. "$CHECKOUT/e2e/shell/python/steps.sh"
 
 # The clusters reach no registry, so Debian's Python takes the name of the image that fetches.
 import_python() {
-    local library
-    library=$(/usr/bin/python3 -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')
-    ldd /usr/bin/python3 "$library"/lib-dynload/*.so | grep -oP '\s\K/\S+' | sort -u >libraries
-    tar --create --dereference --file layer.tar --exclude 'config-*' --files-from libraries /usr/bin/python3 /bin/sh "$library"
+    pack_python
     jq -n --arg layer "sha256:$(sha256sum <layer.tar | cut -d ' ' -f 1)" --arg architecture "$(dpkg --print-architecture)" \
         '{os: "linux", $architecture, config: {Env: ["PATH=/usr/bin:/bin"]}, rootfs: {type: "layers", diff_ids: [$layer]}}' >config.json
     echo '[{"Config": "config.json", "RepoTags": ["python:3.13-slim"], "Layers": ["layer.tar"]}]' >manifest.json
@@ -40,4 +38,7 @@ until_ready inside
 IMAGE=$BUSYBOX "$CHECKOUT/e2e/shell/features/run.sh" kubernetes inside "$@"
 
 import_python
+need pytest pytest-python
+functions_run inside python:3.13-slim
+kubectl delete jobs --all
 fetch_and_spread inside 10.77.1.1 "$BUSYBOX"
