@@ -53,10 +53,11 @@ const SCENARIOS: [&str; 14] = [
 ];
 
 /// Routes without a JSON answer, each with a description of its answer.
-const UNRECORDED: [(&str, &str); 4] = [
+const UNRECORDED: [(&str, &str); 5] = [
     ("GET /muster/v1/backup", "streams the state as a binary file"),
     ("GET /muster/v1/history/*/*", "answers with the bytes of a segment"),
     ("GET /muster/v1/namespaces/*/trees/*/packs/*", "answers with the bytes of a pack"),
+    ("GET /muster/v1/namespaces/*/trees/*/file", "answers with the bytes of a file"),
     ("GET /muster/v1/namespaces/*/pods/*/outputs/file", "answers with the bytes of a file"),
 ];
 

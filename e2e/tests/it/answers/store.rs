@@ -53,6 +53,7 @@ async fn upload(recorder: &mut Recorder) {
     put(recorder, &format!("{UPLOAD}/packs/{digest}"), &pack).await;
     recorder.post(&format!("{UPLOAD}/commit"), &json!({"root": root})).await;
     recorder.get(&format!("namespaces/default/trees/{root}")).await;
+    recorder.get(&format!("namespaces/default/trees/{root}/folder")).await;
     recorder.post("namespaces/default/datasets/corpus/prefetch", &json!({"cluster": "site"})).await;
 }
 
@@ -90,7 +91,10 @@ async fn list_outputs(recorder: &mut Recorder) {
     recorder.get("namespaces/default/trees").await;
     recorder.verb("store").await;
     recorder.verb("run --name failing -- false").await;
+    recorder.get("namespaces/default/jobs/failing/failures").await;
     assert_eq!(recorder.verb("retry failing --detach").await["name"], "failing-retry-1");
+    assert_eq!(recorder.verb("rerun failing --name again --detach").await["name"], "again");
+    assert_eq!(recorder.verb("history --sort name").await["rows"][0]["name"], "again");
 }
 
 async fn read_running_pod(recorder: &mut Recorder) {
@@ -108,6 +112,11 @@ async fn read_running_pod(recorder: &mut Recorder) {
         .get(&format!("namespaces/default/pods/{}/outputs", curves["pods"][0]["pod"].as_str().unwrap()))
         .await;
     recorder.verb("curves job/live").await;
+    let compared = recorder.get("curves?ids=Job/default/live,Job/default/train&tags=loss").await;
+    assert_eq!(compared["jobs"][0]["curves"]["pods"][0]["series"][0]["last"], 1.0);
+    assert_eq!(recorder.get("run-history").await["rows"][0]["name"], "live");
+    assert_eq!(recorder.get("namespaces/default/jobs/live/provenance").await["command"][2], script);
+    assert_eq!(recorder.verb("curves train live").await["jobs"][1]["id"], "Job/default/live");
 }
 
 async fn use_model(recorder: &mut Recorder) {

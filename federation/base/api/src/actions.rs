@@ -6,14 +6,18 @@ use serde_json::Value;
 
 use crate::common::ObjectRef;
 
-/// Names a job, a member, a Node, a queue or a game day.
+/// Names a job, a member, a Node, a queue, a game day, a pipeline's run or a model.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ActionsQuery {
-    /// Such as `Job`, `Cluster`, `Node`, `ClusterQueue`, `LocalQueue` or `GameDay`.
+    /// Such as `Job`, `Cluster`, `Node`, `ClusterQueue`, `LocalQueue`, `GameDay`, `PipelineRun` or `Model`.
     pub kind: Option<String>,
     pub namespace: Option<String>,
     pub name: Option<String>,
+    /// The version of a model to promote. The default is the newest.
+    pub version: Option<u64>,
+    /// The alias that this version gets. Without one, the offer suggests it.
+    pub alias: Option<String>,
 }
 
 /// The actions that fit the object's state, and for which the user has the right.
@@ -27,10 +31,10 @@ pub struct ActionList {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct OfferedAction {
-    /// `cancel`, `suspend`, `resume`, `retry`, `priority`, `postpone`, `cordon`, `uncordon`, `drain`, `undrain`, `stop`, `run`
-    /// or `abort`.
+    /// `cancel`, `suspend`, `resume`, `retry`, `priority`, `postpone`, `cordon`, `uncordon`, `drain`, `undrain`, `stop`, `run`,
+    /// `abort` or `promote`.
     pub name: String,
-    /// Tells actions of one name apart: a priority class, a duration or a stop policy.
+    /// Tells actions of one name apart: a priority class, a duration, a stop policy or an alias.
     pub choice: Option<String>,
     /// The text of its button.
     pub title: String,

@@ -27,7 +27,7 @@ pub struct JobTableQuery {
     /// A label selector.
     pub labels: Option<String>,
     /// `created`, which is the default, `name`, `namespace`, `kind`, `state`, `user`, `queue`, `priority`, `cluster`, `gpus`,
-    /// `use`, `hourly` or `cost`. A leading `-` reverses the order. The default order is `-created`.
+    /// `use`, `hourly`, `cost` or `duration`. A leading `-` reverses the order. The default order is `-created`.
     pub sort: Option<String>,
     /// The number of rows to skip: at most 10,000.
     pub offset: Option<u64>,
@@ -124,6 +124,8 @@ pub struct JobDetail {
     /// At most 200, failed ones first.
     pub pods: Vec<JobPod>,
     pub pods_left_out: u64,
+    /// Whether it runs on a member that can read the outputs of its pods.
+    pub has_live_outputs: bool,
 }
 
 /// One attempt of a job.
@@ -134,6 +136,8 @@ pub struct JobRun {
     pub name: String,
     /// The fencing number, in decimal digits.
     pub epoch: String,
+    /// Its indexes as far as its pods are still known: ranges such as `0-3,7`, or one with its values, such as `3 lr=0.1`.
+    pub indexes: String,
     pub cluster: String,
     /// `Granted`, `Running`, `Succeeded`, `Failed`, `Stopped`, `Fenced` or `Lost`.
     pub phase: RunPhase,
@@ -165,6 +169,8 @@ pub struct IndexGrid {
 pub struct JobPod {
     pub name: String,
     pub index: Option<u32>,
+    /// Its index with the values of its sweep, or else its name.
+    pub label: String,
     pub phase: PodPhase,
     pub cluster: String,
     pub node: String,

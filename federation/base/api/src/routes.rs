@@ -10,6 +10,7 @@ use serde_json::Value;
 use crate::actions::{ActionList, ActionsQuery, ManifestRequest, ManifestReview, TemplateList};
 use crate::audit::{AuditPage, AuditQuery, CheckQuery, ReplicaCheck, Verification};
 use crate::batch::{Batch, BatchAnswers};
+use crate::browse::{FileQuery, Folder, FolderQuery, JobFailures};
 use crate::burst::{DestroyRequest, Destruction, DiscoveredPools, PoolExplanation};
 use crate::chaos::{Approval, Fault, FaultList, FaultOrder, GameDayPlan, InjectRequest, PlanHashRequest};
 use crate::common::{Binary, Empty, NamespaceQuery, Success, SuccessStatus};
@@ -37,6 +38,7 @@ use crate::overview::{BudgetList, Overview, SearchQuery, SearchResult};
 use crate::pipelines::{PipelineReview, PipelineRunDetail, PipelineRunList, StepQuery};
 use crate::plan::PlacementReview;
 use crate::prices::PriceReview;
+use crate::provenance::Provenance;
 use crate::queues::{Queue, QueueQuery, QuotaTrees};
 use crate::replica_set::{
     MoveReplica, RemoveReplica, ReplicaAddresses, ReplicaBacklog, ReplicaFiles, ReplicaInvitation,
@@ -44,6 +46,7 @@ use crate::replica_set::{
 };
 use crate::replicas::{OwnReplica, ReplicaList, Upgrade};
 use crate::route::Route;
+use crate::run_history::{Comparison, ComparisonQuery, HistoryQuery, RunHistory};
 use crate::sessions::{LoginCode, LoginRequest, Session};
 use crate::store::{StoreQuery, StoreUse};
 use crate::supplies::{GatewayTls, SupplyList};
@@ -92,6 +95,14 @@ routes! {
     CHECKPOINTS: GET "/muster/v1/namespaces/{namespace}/jobs/{name}/checkpoints", JobQuery, () => OK CheckpointList;
     /// Returns the scalars that a job's pods have logged in their outputs, also while they run.
     CURVES: GET "/muster/v1/namespaces/{namespace}/jobs/{name}/curves", CurvesQuery, () => OK JobCurves;
+    /// Returns the curves of several jobs.
+    COMPARISON: GET "/muster/v1/curves", ComparisonQuery, () => OK Comparison;
+    /// Lists finished and running jobs with their values and final metrics.
+    RUN_HISTORY: GET "/muster/v1/run-history", HistoryQuery, () => OK RunHistory;
+    /// Shows a job's command, code, images and data, and which of them are gone.
+    PROVENANCE: GET "/muster/v1/namespaces/{namespace}/jobs/{name}/provenance", JobQuery, () => OK Provenance;
+    /// Groups the failed pods of a job by the last lines of their logs.
+    JOB_FAILURES: GET "/muster/v1/namespaces/{namespace}/jobs/{name}/failures", JobQuery, () => OK JobFailures;
     /// Lists the outputs of a running pod.
     LIVE_OUTPUTS: GET "/muster/v1/namespaces/{namespace}/pods/{name}/outputs", (), () => OK LiveOutputs;
     /// Returns a part of a file among the outputs of a running pod.
@@ -110,6 +121,10 @@ routes! {
     TREE: GET "/muster/v1/namespaces/{namespace}/trees/{name}", (), () => OK StoredTree;
     /// Removes a tree that no job or dataset uses. The name `upload:ID` ends an upload.
     REMOVE_TREE: DELETE "/muster/v1/namespaces/{namespace}/trees/{name}", (), () => OK Success;
+    /// Lists a folder of a tree.
+    TREE_FOLDER: GET "/muster/v1/namespaces/{namespace}/trees/{name}/folder", FolderQuery, () => OK Folder;
+    /// Returns a file of a tree as an attachment.
+    TREE_FILE: GET "/muster/v1/namespaces/{namespace}/trees/{name}/file", FileQuery, () => OK Binary;
     /// Returns a pack of a tree.
     PACK: GET "/muster/v1/namespaces/{namespace}/trees/{name}/packs/{digest}", (), () => OK Binary;
     /// Signs a URL that reads a pack or an object of a tree.

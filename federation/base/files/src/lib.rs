@@ -26,6 +26,7 @@ mod pack_store;
 mod packs;
 pub mod pipe;
 mod scan;
+mod slice;
 #[cfg(test)]
 mod tests;
 mod unpack;
@@ -44,4 +45,5 @@ pub use pack::{PACK_BYTES_MAX, Pack, Progress, ReadPacks, Report, WritePacks};
 pub use pack_store::PackStore;
 pub use packs::Packs;
 pub use scan::{Rules, Scan, size_text};
+pub use slice::Slice;
 pub use upload::upload;

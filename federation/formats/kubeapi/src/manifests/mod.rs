@@ -4,6 +4,7 @@ pub mod documents;
 pub mod gpu_memory;
 pub mod hugging_face;
 pub mod indexes;
+pub mod pipeline_run;
 pub mod retry;
 pub mod surroundings;
 pub mod sweep;

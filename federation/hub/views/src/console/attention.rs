@@ -1,6 +1,6 @@
 //! Finds what needs a person, and words each finding with its next step.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use muster_api::overview::Attention;
 use muster_api::words::Severity;
@@ -47,6 +47,8 @@ struct Wording {
 pub struct Findings {
     now: TimeMs,
     found: BTreeMap<Reason, BTreeMap<Key, Wording>>,
+    /// The failed jobs among them, the oldest first.
+    failed: BTreeSet<(TimeMs, Key)>,
 }
 
 impl Reason {
@@ -74,7 +76,7 @@ impl Reason {
 
 impl Findings {
     pub fn new(now: TimeMs) -> Findings {
-        Findings { now, found: BTreeMap::new() }
+        Findings { now, found: BTreeMap::new(), failed: BTreeSet::new() }
     }
 
     pub fn look_at_job(&mut self, object: &Object, job: &Job) {
@@ -83,11 +85,7 @@ impl Findings {
             if let Some(failure) = &finish.failure
                 && self.now.since(finish.at) < DurationMs::HOUR
             {
-                self.add(Reason::JobFailed, key, || Wording {
-                    message: failure.message.to_string(),
-                    next_step: format!("Read its log with `muster logs {}`.", arguments(key)),
-                    since: Some(finish.at),
-                });
+                self.add_failure(key, finish.at, &failure.message);
             }
         } else if let Some(warning) = job.idle_warning() {
             let now = self.now;
@@ -211,6 +209,22 @@ impl Findings {
                 since: Some(drift.since),
             });
         }
+    }
+
+    /// Keeps the newest failures. They may fill the list, because they come last and the console groups equal ones.
+    fn add_failure(&mut self, key: &Key, at: TimeMs, message: &str) {
+        let alike = self.found.entry(Reason::JobFailed).or_default();
+        self.failed.insert((at, key.clone()));
+        if self.failed.len() > FINDINGS_MAX
+            && let Some((_, oldest)) = self.failed.pop_first()
+        {
+            if oldest == *key {
+                return;
+            }
+            alike.remove(&oldest);
+        }
+        let next_step = format!("Read its log with `muster logs {}`.", arguments(key));
+        alike.insert(key.clone(), Wording { message: message.to_owned(), next_step, since: Some(at) });
     }
 
     fn add(&mut self, reason: Reason, key: &Key, wording: impl FnOnce() -> Wording) {

@@ -8,10 +8,12 @@ use muster_api::job_table::{IndexGrid, JobDetail, JobPod, JobRun};
 use muster_api::plan::PriceLine;
 use muster_api::words;
 use muster_core::{Bill, State};
-use muster_kubeapi::kinds::labels;
+use muster_kubeapi::kinds::{labels, render};
+use muster_kubeapi::manifests::indexes::Indexes;
 use muster_model::MemberName;
 use muster_model::{
-    Attempt, CostKind, CostLine, Epoch, FleetUse, IndexSet, Job, Key, MicroUsd, Object, Run, TimeMs, kinds,
+    Attempt, Capability, CostKind, CostLine, Epoch, FleetUse, IndexSet, Job, Key, MicroUsd, Object, Run,
+    TimeMs, kinds,
 };
 use muster_proto::federation::PodMirror;
 use muster_proto::federation::PodPhase;
@@ -59,8 +61,17 @@ pub fn stored(state: &State, fleet: &FleetUse, object: &Object, now: TimeMs) -> 
         runs_left_out: u64::from(object.job()?.attempts).saturating_sub(runs.len() as u64),
         runs,
         lines,
+        has_live_outputs: has_live_outputs(state, object),
         ..JobDetail::default()
     })
+}
+
+fn has_live_outputs(state: &State, object: &Object) -> bool {
+    let members =
+        state.attempts_of(object).map(|(_, attempt)| Key::cluster(attempt.assignment.member.as_str()));
+    let mut clusters = members.filter_map(|key| state.get(&key)?.cluster());
+    object.job().is_some_and(|job| job.spec.has_outputs())
+        && clusters.any(|it| it.has(Capability::LiveOutputs))
 }
 
 /// Returns the kept Runs of a job, oldest first.
@@ -89,6 +100,7 @@ fn ended(key: &Key, run: &Run) -> Entry {
     let shown = JobRun {
         name: key.name.to_string(),
         epoch: run.epoch.0.to_string(),
+        indexes: String::new(),
         cluster: run.cluster.to_string(),
         phase: run.phase.word().into(),
         start: run.start.to_string(),
@@ -136,7 +148,14 @@ fn line(kind: CostKind, amount: MicroUsd, basis: &str) -> PriceLine {
 }
 
 /// Adds the states of a job's indexes, and its pods if the user `may_list` them: failed ones first, then the newest attempt's.
-pub fn add_pods(detail: &mut JobDetail, job: &Job, mut pods: Vec<Pod<'_>>, may_list: bool) {
+pub fn add_pods(
+    detail: &mut JobDetail,
+    state: &State,
+    object: &Object,
+    mut pods: Vec<Pod<'_>>,
+    may_list: bool,
+) {
+    let Some(job) = object.job() else { return };
     // A preemption, a drain or a suspension also leaves failed pods, which must not hide the running ones.
     let stopped = detail.runs.iter().filter(|run| run.phase == words::RunPhase::Stopped);
     let stopped: BTreeSet<u64> = stopped.filter_map(|run| run.epoch.parse().ok()).collect();
@@ -148,6 +167,38 @@ pub fn add_pods(detail: &mut JobDetail, job: &Job, mut pods: Vec<Pod<'_>>, may_l
     if may_list {
         detail.pods_left_out = pods.len().saturating_sub(PODS_MAX) as u64;
         detail.pods = pods.iter().take(PODS_MAX).map(shown_pod).collect();
+    }
+    if detail.indexes.is_some() {
+        add_labels(detail, state, object, &pods);
+    }
+}
+
+/// Reads the meaning of a job's indexes.
+pub(super) fn sweep_of(object: &Object) -> Indexes {
+    let metadata = object.document.metadata_text(&object.key.name, &object.meta.uid.to_string());
+    Indexes::of(&serde_json::json!({"metadata": render::tree(&metadata)}))
+}
+
+/// Names the indexes of pods and attempts. A Run does not record them, so they come from its pods and their stored files.
+fn add_labels(detail: &mut JobDetail, state: &State, object: &Object, pods: &[Pod<'_>]) {
+    let sweep = sweep_of(object);
+    for pod in &mut detail.pods {
+        if let Some(index) = pod.index {
+            pod.label = sweep.label(index);
+        }
+    }
+    let outputs = state.trees_of(&object.key).filter_map(|tree| tree.tree()?.purpose.pod());
+    let stored = outputs.map(|output| (output.epoch, output.slot.parse::<u32>().ok()));
+    let mut by_epoch: BTreeMap<u64, BTreeSet<u32>> = BTreeMap::new();
+    for (epoch, index) in pods.iter().map(|mirror| (mirror.pod.epoch, mirror.pod.index)).chain(stored) {
+        by_epoch.entry(epoch.0).or_default().extend(index);
+    }
+    for run in &mut detail.runs {
+        let own = run.epoch.parse::<u64>().ok().and_then(|epoch| by_epoch.remove(&epoch)).unwrap_or_default();
+        run.indexes = match own.first() {
+            Some(only) if own.len() == 1 => sweep.label(*only),
+            _ => own.iter().map(|index| sweep.original(*index)).collect::<IndexSet>().to_string(),
+        };
     }
 }
 
@@ -193,6 +244,7 @@ fn shown_pod(mirror: &Pod<'_>) -> JobPod {
     JobPod {
         name: mirror.name.to_owned(),
         index: pod.index,
+        label: mirror.name.to_owned(),
         phase,
         cluster: mirror.member.to_string(),
         node: pod.node.clone(),

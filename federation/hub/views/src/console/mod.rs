@@ -3,9 +3,11 @@
 pub mod actions;
 pub mod attention;
 pub mod budgets;
+pub mod failures;
 pub mod fleet;
 pub mod headline;
 pub mod job;
+mod last_lines;
 pub mod nodes;
 pub mod overview;
 pub mod roster;

@@ -7,7 +7,7 @@ use muster_api::job_table::JobRow;
 use muster_api::words::JobState;
 use muster_core::{Bill, GpuStates, State};
 use muster_kubeapi::kinds::job_state;
-use muster_model::{FleetUse, Job, JobPhase, Key, MicroUsd, Object, PendingReason, TimeMs};
+use muster_model::{DurationMs, FleetUse, Job, JobPhase, Key, MicroUsd, Object, PendingReason, TimeMs};
 
 use crate::counts::{gpus, job_ref};
 
@@ -100,6 +100,13 @@ pub fn state_of(object: &Object, job: &Job) -> &'static str {
         "Queued" if is_deactivated(job) => "Suspended",
         state => state,
     }
+}
+
+/// Returns the time from a job's start to its end, or to now. It uses whole seconds, as the times of a row do.
+pub fn duration(job: &Job, now: TimeMs) -> DurationMs {
+    let end = if let JobPhase::Finished(finish) = &job.phase { finish.at } else { now };
+    let start = job.start_time.unwrap_or(end);
+    DurationMs::from_secs((end.0 / 1000).saturating_sub(start.0 / 1000))
 }
 
 pub fn is_deactivated(job: &Job) -> bool {

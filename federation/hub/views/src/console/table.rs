@@ -23,7 +23,7 @@ const OFFSET_MAX: u64 = 10_000;
 /// The number of rows beyond twice the needed ones that a scan collects before it drops the worst.
 const SLACK: usize = 1_024;
 
-const COLUMNS: [(&str, Column); 13] = [
+const COLUMNS: [(&str, Column); 14] = [
     ("created", Column::Created),
     ("name", Column::Name),
     ("namespace", Column::Namespace),
@@ -37,6 +37,7 @@ const COLUMNS: [(&str, Column); 13] = [
     ("use", Column::Use),
     ("hourly", Column::Hourly),
     ("cost", Column::Cost),
+    ("duration", Column::Duration),
 ];
 
 #[derive(Clone, Copy)]
@@ -54,6 +55,7 @@ enum Column {
     Use,
     Hourly,
     Cost,
+    Duration,
 }
 
 /// A query that has been checked.
@@ -202,7 +204,10 @@ impl Selection {
             Column::Use => Number(unmeasured),
             Column::Hourly if job.is_live => Number(columns.hourly(object).0),
             Column::Cost if job.has_run => Number(columns.cost(object).0),
-            Column::Hourly | Column::Cost => Number(0),
+            Column::Duration if job.has_run => {
+                number(object.job().map_or(0, |job| rows::duration(job, columns.now).0))
+            }
+            Column::Hourly | Column::Cost | Column::Duration => Number(0),
         }
     }
 

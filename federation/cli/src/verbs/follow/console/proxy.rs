@@ -8,7 +8,9 @@ use axum::Router;
 use axum::body::Body;
 use axum::extract::{Request, State};
 use bytes::Bytes;
-use http::header::{ACCEPT, CONTENT_TYPE, RETRY_AFTER, SET_COOKIE, WARNING};
+use http::header::{
+    ACCEPT, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_TYPE, RETRY_AFTER, SET_COOKIE, WARNING,
+};
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Method, Response, StatusCode};
 use muster_api::common::Success;
@@ -113,7 +115,7 @@ impl Proxy {
         let (head, body) = answer.into_parts();
         let mut response = Response::new(Body::new(body));
         *response.status_mut() = head.status;
-        for name in [CONTENT_TYPE, RETRY_AFTER, WARNING] {
+        for name in [CONTENT_TYPE, CONTENT_DISPOSITION, CONTENT_LENGTH, RETRY_AFTER, WARNING] {
             for value in head.headers.get_all(&name) {
                 response.headers_mut().append(name.clone(), value.clone());
             }

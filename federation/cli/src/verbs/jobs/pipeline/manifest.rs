@@ -1,7 +1,7 @@
 //! Builds a PipelineRun from the compiler's documents and from flags. The hub checks all values.
 
 use clap::Args;
-use muster_pipeline::name_prefix;
+use muster_kubeapi::manifests::pipeline_run::run_with;
 use serde_json::{Value, json};
 
 use crate::exit::Failure;
@@ -82,21 +82,6 @@ pub fn of_documents(mut documents: Vec<Value>) -> Result<Value, Failure> {
     Ok(run_with(json!({}), spec))
 }
 
-/// Returns a run with the options of an earlier one, and with its pipeline unless a corrected one is given.
-pub fn retry_of(earlier: &Value, corrected: Option<&Value>) -> Value {
-    let mut spec = earlier["spec"].as_object().cloned().unwrap_or_default();
-    spec.remove("terminated");
-    spec.insert("retryOf".to_owned(), earlier["metadata"]["name"].clone());
-    if let Some(corrected) = corrected {
-        spec.remove("platform");
-        spec.extend(corrected["spec"].as_object().cloned().unwrap_or_default());
-    }
-    // The annotations have the time for which a schedule has started the run.
-    let mut metadata = earlier["metadata"].as_object().cloned().unwrap_or_default();
-    metadata.retain(|field, _| field == "labels" || field == "annotations");
-    run_with(metadata.into(), spec.into())
-}
-
 /// Returns the schedule that creates such runs.
 pub fn scheduled(mut run: Value, cron: &str, zone: Option<&str>) -> Value {
     let mut template = json!({"spec": run["spec"].take()});
@@ -108,14 +93,6 @@ pub fn scheduled(mut run: Value, cron: &str, zone: Option<&str>) -> Value {
         spec["timeZone"] = zone.into();
     }
     json!({"apiVersion": run["apiVersion"], "kind": "PipelineSchedule", "metadata": run["metadata"], "spec": spec})
-}
-
-fn run_with(mut metadata: Value, spec: Value) -> Value {
-    metadata["generateName"] =
-        name_prefix(spec["pipeline"]["pipelineInfo"]["name"].as_str().unwrap_or_default()).into();
-    let mut run = json!({"apiVersion": "muster.sh/v1alpha1", "kind": "PipelineRun", "metadata": metadata});
-    run["spec"] = spec;
-    run
 }
 
 /// Creates the objects on the way to a field, also in place of values that a file has there.

@@ -1,15 +1,17 @@
 //! The file store's routes. Users reach them on the API port, and members through the agents port.
 //!
 //! ```text
-//!  answer_user, answer_member --> caller (identity, rights) --> uploads | trees --> store
-//!  users only: outputs, live, curves, usage
+//!  answer_user, answer_member --> caller (identity, rights) --> uploads | trees | browse --> store
+//!  users only: outputs, live, curves, failures, usage
 //!  members only: pod_outputs
 //! ```
 //!
 //! The leader serves uploads. Any replica serves reads, and fetches the packs that it lacks.
 
+mod browse;
 pub mod checkpoints;
 pub mod curves;
+mod failures;
 pub mod live;
 pub mod outputs;
 mod pod_outputs;
@@ -54,6 +56,8 @@ enum Step {
     Remove,
     Pack(String),
     Url,
+    Folder,
+    File,
 }
 
 /// A question about the results of one job or pod. All need the right to read logs.
@@ -69,6 +73,7 @@ enum Subject {
     Outputs,
     Checkpoints,
     Curves,
+    Failures,
     LiveOutputs,
     LiveFile,
 }
@@ -102,6 +107,8 @@ pub fn route(method: &Method, parts: &[&str]) -> Option<(FilesVerb, Method)> {
             (namespace, name, Step::Pack(decoded(pack)), Method::GET)
         }
         ["namespaces", namespace, "trees", name, "url"] => (namespace, name, Step::Url, Method::GET),
+        ["namespaces", namespace, "trees", name, "folder"] => (namespace, name, Step::Folder, Method::GET),
+        ["namespaces", namespace, "trees", name, "file"] => (namespace, name, Step::File, Method::GET),
         _ => return None,
     };
     Some((FilesVerb { namespace: (*namespace).to_owned(), name: decoded(name), step }, wanted))
@@ -123,6 +130,9 @@ impl ResultsVerb {
                 (verb(team, name, Subject::Checkpoints), Method::GET)
             }
             ["namespaces", team, "jobs", name, "curves"] => (verb(team, name, Subject::Curves), Method::GET),
+            ["namespaces", team, "jobs", name, "failures"] => {
+                (verb(team, name, Subject::Failures), Method::GET)
+            }
             ["namespaces", team, "pods", name, "outputs"] => {
                 (verb(team, name, Subject::LiveOutputs), Method::GET)
             }
@@ -139,6 +149,7 @@ impl ResultsVerb {
             Subject::Outputs => Box::pin(outputs::list(call, namespace, name)).await,
             Subject::Checkpoints => Box::pin(checkpoints::list(call, namespace, name)).await,
             Subject::Curves => Box::pin(curves::answer(call, namespace, name)).await,
+            Subject::Failures => Box::pin(failures::answer(call, namespace, name)).await,
             Subject::LiveOutputs => Box::pin(live::list(call, namespace, name)).await,
             Subject::LiveFile => Box::pin(live::read(call, namespace, name)).await,
         }
@@ -148,7 +159,7 @@ impl ResultsVerb {
 impl FilesVerb {
     /// Whether the request or its answer is a pack.
     pub fn carries_pack(&self) -> bool {
-        matches!(self.step, Step::Put(_) | Step::Pack(_))
+        matches!(self.step, Step::Put(_) | Step::Pack(_) | Step::File)
     }
 
     /// The right that a request for outputs needs. For other trees, `caller` accepts one of several rights.
@@ -182,6 +193,9 @@ pub async fn answer_user(call: &Call, verb: &FilesVerb, body: Bytes) -> Answered
         && let Some(answered) = at_leader(call, &body).await
     {
         return answered;
+    }
+    if verb.step == Step::File {
+        return Box::pin(browse::file(call, &verb.namespace, &verb.name)).await;
     }
     let query = call.parts.uri.query().unwrap_or_default();
     let answer = serve(&call.api.uploads, Caller::User(call), verb, query, body).await?;
@@ -242,6 +256,9 @@ async fn serve(
         Step::Remove => Box::pin(trees::remove(&call, name)).await,
         Step::Pack(pack) => Box::pin(trees::pack(&call, name, pack)).await,
         Step::Url => Box::pin(trees::url(&call, name, query)).await,
+        Step::Folder => Box::pin(browse::folder(&call, name, query)).await,
+        // Only users get a stream. Members read packs.
+        Step::File => Err(Status::path_not_found()),
     };
     answer.inspect_err(|status| uploads.store.count_refusal(status))
 }

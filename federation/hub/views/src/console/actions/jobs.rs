@@ -113,8 +113,8 @@ impl Subject<'_> {
         let mut manifest = retry::manifest(&render::value(kind, self.object), &name).ok()?;
         let indexes = retry::originals(&manifest).len();
         let mut effects = vec![match indexes {
-            0 => format!("The new Job {name} runs everything again."),
-            _ => format!("The new Job {name} runs the indexes that have not completed, {indexes} in all."),
+            0 => format!("The new job/{name} runs everything again."),
+            _ => format!("The new job/{name} runs the indexes that have not completed, {indexes} in all."),
         }];
         if retry::remove_past_deadline(&mut manifest, self.asker.now) {
             effects.push("The deadline has passed, so the new Job has none.".to_owned());

@@ -5,6 +5,7 @@ pub mod jobs;
 pub mod nodes;
 mod offer;
 pub mod requests;
+pub mod results;
 
 use muster_api::actions::ActionsQuery;
 use muster_kubeapi::status::Status;
@@ -13,12 +14,14 @@ pub use offer::Asker;
 
 pub const NODE: &str = "nodes";
 /// The kinds with actions, beside jobs.
-const KINDS: [(&str, &str); 5] = [
+const KINDS: [(&str, &str); 7] = [
     (kinds::CLUSTER, "Cluster"),
     (NODE, "Node"),
     (kinds::CLUSTER_QUEUE, "ClusterQueue"),
     (kinds::LOCAL_QUEUE, "LocalQueue"),
     (kinds::GAME_DAY, "GameDay"),
+    (kinds::PIPELINE_RUN, "PipelineRun"),
+    (kinds::MODEL, "Model"),
 ];
 
 /// Returns the object that a query names.
@@ -37,7 +40,7 @@ pub fn key_of(query: ActionsQuery) -> Result<Key, Status> {
         )));
     };
     let name = query.name.ok_or_else(|| missing("name"))?;
-    if !kinds::is_work(kind) && kind != kinds::LOCAL_QUEUE {
+    if !kinds::is_work(kind) && ![kinds::LOCAL_QUEUE, kinds::PIPELINE_RUN, kinds::MODEL].contains(&kind) {
         return Ok(Key::new(kind, "", &name));
     }
     Ok(Key::new(kind, &query.namespace.ok_or_else(|| missing("namespace"))?, &name))

@@ -9,7 +9,7 @@ use muster_model::{Capability, Key, Object, Rejection, kinds};
 use muster_proto::federation::PodPhase;
 use muster_views::console::actions::fleet::{self, GameDayOffer};
 use muster_views::console::actions::nodes::{self, LivePod};
-use muster_views::console::actions::{Asker, NODE, jobs, key_of};
+use muster_views::console::actions::{Asker, NODE, jobs, key_of, results};
 use serde_json::Value;
 
 use super::dry_run::dry_run;
@@ -51,6 +51,8 @@ async fn offers(call: &Call, asker: &Asker<'_>, key: Key) -> Result<Vec<OfferedA
         kinds::CLUSTER => fleet::of_member(asker, &state, &object),
         kinds::CLUSTER_QUEUE | kinds::LOCAL_QUEUE => fleet::of_queue(asker, &state, &object),
         kinds::GAME_DAY => of_game_day(call, asker, &state, &object).await.into_iter().collect(),
+        kinds::PIPELINE_RUN => Vec::from_iter(results::of_pipeline_run(asker, &object)),
+        kinds::MODEL => Vec::from_iter(results::of_model(asker, &object, &query::of(call)?)),
         _ => Box::pin(without_refused_priorities(call, jobs::of_job(asker, &state, &object))).await,
     })
 }

@@ -42,7 +42,7 @@ pub async fn answer(call: &Call, namespace: &str, name: &str) -> Answered {
     let pods =
         mirrors.iter().map(|mirror| Pod { name: mirror.name(), member: &mirror.member, pod: &mirror.pod });
     let may_list = authz::has(call, &Action::new("list", kinds::POD).within(namespace));
-    job::add_pods(&mut detail, stored, pods.collect(), may_list);
+    job::add_pods(&mut detail, &state, &object, pods.collect(), may_list);
     respond::answer(&routes::JOB, &detail)
 }
 
