@@ -45,3 +45,13 @@ fn bad_input_does_no_harm() {
 fn services_show_replicas_traffic_and_cost() {
     run("services");
 }
+
+#[test]
+fn files_are_shown_but_never_become_pages() {
+    run("files");
+}
+
+#[test]
+fn research_has_curves_comparisons_and_failures() {
+    run("research");
+}

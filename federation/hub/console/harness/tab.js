@@ -155,7 +155,7 @@ export function shows(locator, wanted) {
  * @returns {Promise<Record<string, string>[]>}
  */
 export function rowsOf(locator) {
-  return locator.locator('tbody tr').evaluateAll((rows) => rows.map((row) => {
+  return locator.locator('tbody tr:not(.below)').evaluateAll((rows) => rows.map((row) => {
     const titles = row.closest('table').tHead.rows[0].cells;
     return Object.fromEntries([...row.cells].map((cell, index) => [titles[index].textContent.trim(), cell.textContent.trim()]));
   }));
@@ -180,4 +180,28 @@ export function membersOnScreen(tab) {
     const boxes = links.map((link) => link.getBoundingClientRect());
     return boxes.filter((box) => box.bottom <= innerHeight && box.right <= innerWidth && box.width >= 8).length;
   });
+}
+
+/**
+ * Checks the present view on a laptop's screen and on a large one. `MUSTER_SCREENSHOTS` names a folder for their pictures.
+ * @param {Tab} tab
+ * @param {string} name
+ * @param {() => Promise<unknown>} [check] Runs at each width.
+ */
+export async function atBothWidths(tab, name, check) {
+  const folder = process.env.MUSTER_SCREENSHOTS;
+  for (const width of [1300, 1920]) {
+    await tab.page.setViewportSize({ width, height: 1080 });
+    await check?.();
+    if (folder) await tab.page.screenshot({ path: join(folder, `${name}-${width}.png`), fullPage: true });
+    await tab.checkAccessibility();
+  }
+}
+
+/**
+ * Returns the texts that do not fit into their elements.
+ * @param {import('playwright-core').Locator} locator
+ */
+export function cutTexts(locator) {
+  return locator.evaluateAll((all) => all.filter((one) => one.scrollWidth > one.clientWidth).map((one) => one.textContent));
 }

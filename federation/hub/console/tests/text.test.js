@@ -2,8 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { optionsOf } from '../web/lib/differences.js';
 import { duration, money, quantity } from '../web/lib/format.js';
-import { ranges, visible } from '../web/lib/text.js';
+import { extent, linearAxis, logAxis, smoothed } from '../web/lib/scale.js';
+import { plainLog, ranges, visible } from '../web/lib/text.js';
 import { textCell } from '../web/pages/costs/sheet.js';
 
 function check(convert, cases) {
@@ -32,4 +34,34 @@ test('amounts, times and quantities are readable', () => {
   check(duration, [[-3, '0s'], [59.9, '59s'], [61, '1m1s'], [3599, '59m'], [3660, '1h1m'], [200_000, '2d']]);
   check(quantity, [['', 0], ['48', 48], ['500m', 0.5], ['1G', 1e9], ['2Ki', 2048]]);
   check(ranges, [['', []], ['0-3,7', [[0, 3], [7, 7]]]]);
+});
+
+test('a log reads as in a terminal', () => {
+  check(plainLog, [
+    ['\x1b[1;31mred\x1b(B\x1b[m\r\n', 'red\n'],
+    ['10%\r20%\r\x1b[K\nnext\x1b[3', '20%\nnext'],
+    ['\x1b]8;;file:a\x1b\\link\x1b]0;open\nkept', 'link\nkept'],
+  ]);
+});
+
+test('axes have round ticks, whatever the values', () => {
+  check((range) => linearAxis(range).ticks.join(' '), [[[0.13, 0.58], '0.1 0.2 0.3 0.4 0.5 0.6'], [[-7, 12], '-10 -5 0 5 10 15']]);
+  check((range) => logAxis(range).ticks.join(' '), [[[0.3, 4], '0.2 0.5 1 2 5'], [[0.002, 7], '0.001 0.01 0.1 1 10']]);
+  for (const values of [[0], [3], [1, 1 + 1e-15], [5e-324], [1e-200, 1.7e308], [-1.7e308, 1.7e308]]) {
+    for (const axis of values[0] > 0 ? [linearAxis, logAxis] : [linearAxis]) {
+      const { ticks, place } = axis(extent([values]));
+      assert.ok(ticks.length > 1 && ticks.length < 12 && values.map(place).every(Number.isFinite), `${values}: ${ticks}`);
+    }
+  }
+});
+
+test('smoothing starts at the first value, and keeps gaps', () => {
+  check((weight) => smoothed([4, null, 1], weight), [[0, [4, null, 1]], [0.5, [4, null, 2]]]);
+});
+
+test('a command is split into its options', () => {
+  check((line) => Object.fromEntries(optionsOf(line.split(' '))), [
+    ['python -u a.py --fp16 --shift -1 --lr=2 opt.beta=3', { '--fp16': 'set', '--shift': '-1', '--lr': '2', 'opt.beta': '3', Command: 'python -u a.py' }],
+    ['a --tag x --tag y $z', { '--tag': 'x y', Command: "a '$z'" }],
+  ]);
 });

@@ -67,7 +67,7 @@ test('HTML, scripts and terminal codes stay text', async (t) => {
   }
   await tab.visit('#/jobs/lab/hostile');
   await assertText(`Applied ${MARKUP}`);
-  await assertText(`${MARKUP}\\x1b[31mred\\x1b]0;title\\x07`);
+  await shows(tab.panel('Log'), `${MARKUP}red\n`);
   await assertText(`${MARKUP}\\x1b[2J`);
   for (const hash of [PAGES.jobs, PAGES.audit, '#/costs?by=user']) {
     await tab.visit(hash);

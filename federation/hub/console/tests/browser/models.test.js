@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { job } from '../../harness/hub.js';
 import { suite } from '../../harness/suite.js';
-import { NARROW, WIDE, shows, showsColumn } from '../../harness/tab.js';
+import { NARROW, WIDE, atBothWidths, shows, showsColumn } from '../../harness/tab.js';
 
 const site = suite(['--controllers=1'], async ({ admin, folder }) => {
   const files = join(folder, 'files');
@@ -54,6 +54,27 @@ test('another team sees neither the model nor its lineage', async (t) => {
   await shows(tab.main, 'You may not see this');
 });
 
+test('a version is promoted after a preview, unless its alias has moved meanwhile', async (t) => {
+  const { admin } = site.hub;
+  const tab = await site.logIn(t);
+  await tab.visit('#/models/default/iris?version=1');
+  await tab.button('Promote version 1…').click();
+  await tab.dialog.getByLabel('Alias').fill('staging');
+  await shows(tab.dialog, 'The new alias iris@staging');
+  await admin.muster('model promote iris 2 --alias staging');
+  tab.expected.push(/status of 409/);
+  await tab.button('Promote version 1').click();
+  await tab.button('Preview again').click();
+  await shows(tab.dialog, 'moves from version 2 to version 1');
+  await atBothWidths(tab, 'promotion');
+  const undo = await tab.dialog.locator('code').last().innerText();
+  await tab.button('Promote version 1').click();
+  await shows(tab.main, 'Version 1 has the alias staging');
+  assert.match(await admin.muster(undo.replace('muster ', '')), /from version 1 to 2/);
+  // The next test removes version 2.
+  await admin.muster('model promote iris 1 --alias staging');
+});
+
 test('the store lists what uses the quota, and removes a dataset with its files', async (t) => {
   const tab = await site.logIn(t);
   await tab.visit('#/store?namespace=default');
@@ -86,12 +107,12 @@ test('curves are drawn while a sweep runs, with its interruptions', async (t) =>
   const tab = await site.logIn(t);
   await tab.visit('#/jobs/default/sweep');
   const curves = tab.panel('Curves');
-  await showsColumn(curves, 'Last', ['1', '2']);
+  await showsColumn(curves, 'loss', ['1', '2']);
   await shows(curves, /1 lr=1\s+7\s/);
   assert.equal(await curves.locator('.stop').count(), 1);
   writeFileSync(join(folder, 'more'), '');
-  await showsColumn(curves, 'Last', ['0.1', '0.2']);
+  await showsColumn(curves, 'loss', ['0.1', '0.2']);
   await tab.checkAccessibility();
-  await curves.getByLabel('Curve', { exact: true }).selectOption('<b>');
-  await showsColumn(curves, 'Last', ['NaN', 'NaN']);
+  await shows(curves, 'No finite values');
+  await showsColumn(curves, '<b>', ['NaN', 'NaN']);
 });

@@ -1,9 +1,11 @@
 // The pages of pipelines, on a hub whose members run real processes.
 
 import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { suite } from '../../harness/suite.js';
-import { NARROW, WIDE, shows, showsColumn } from '../../harness/tab.js';
+import { NARROW, WIDE, atBothWidths, shows, showsColumn } from '../../harness/tab.js';
 
 /** Returns a run whose tasks are shell scripts, each with the tasks that it follows. */
 function run(name, scripts) {
@@ -19,13 +21,13 @@ function run(name, scripts) {
   return { apiVersion: 'muster.sh/v1alpha1', kind: 'PipelineRun', metadata: { name }, spec: { pipeline, cache: 'Tag' } };
 }
 
-const site = suite(['--controllers=1'], async ({ admin }) => {
+const site = suite(['--controllers=1'], async ({ admin, folder }) => {
   await admin.apply(run('first', { prepare: ['true'] }));
   await admin.muster('wait pipelinerun/first');
   await admin.apply(run('second', {
     prepare: ['true'],
     baseline: ['echo 1', 'prepare'],
-    train: ['exit 3', 'prepare'],
+    train: [`[ -e ${folder}/fixed ] && exit; echo reading; echo KeyError: label; exit 3`, 'prepare'],
     compare: ['echo 2', 'baseline', 'train'],
   }));
   await admin.muster('team add lab --member ada');
@@ -64,4 +66,16 @@ test('another team sees no run', async (t) => {
   tab.expected.push(/status of 403/);
   await tab.visit('#/pipelines/default/first');
   await shows(tab.main, 'You may not see this');
+});
+
+test('a failed step shows its last lines, and its run is retried', async (t) => {
+  const tab = await site.logIn(t);
+  await tab.visit('#/pipelines/default/second');
+  await shows(tab.panel('Failures'), /KeyError: label\s+1 step, exit code 3\s+train\s+reading/);
+  await atBothWidths(tab, 'pipeline');
+  writeFileSync(join(site.hub.folder, 'fixed'), '');
+  await tab.button('Retry…').click();
+  await tab.button('Retry').click();
+  await showsColumn(tab.panel('Steps'), 'State', ['Cached', 'Cached', 'Succeeded', 'Succeeded']);
+  assert.deepEqual((await tab.api('/muster/v1/actions?kind=PipelineRun&namespace=default&name=first')).actions, []);
 });

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { suite } from '../../harness/suite.js';
-import { NARROW, WIDE, rowsOf, shows, showsColumn } from '../../harness/tab.js';
+import { NARROW, WIDE, atBothWidths, cutTexts, rowsOf, shows, showsColumn } from '../../harness/tab.js';
 import { DEMO_OBJECTS, DEMO_OBJECTS_OF_OTHERS, PAGES, recentCosts } from '../../harness/views.js';
 import { eventually } from '../../harness/wait.js';
 
@@ -26,9 +26,20 @@ test('the first load is small, and leaves no code in the address', async (t) => 
   const tab = await demo.logIn(t);
   await shows(tab.main, 'Simulated GPUs');
   const bytes = await tab.transferredBytes();
+  t.diagnostic(`${bytes} bytes`);
   assert.ok(bytes > 20_000 && bytes <= 150_000, `${bytes} bytes`);
   assert.doesNotMatch(tab.page.url(), /code/);
   assert.equal(await tab.page.evaluate(() => document.cookie), '');
+});
+
+test("members' names and GPU types are not cut", async (t) => {
+  const tab = await demo.logIn(t);
+  for (const page of ['overview', 'fleet', 'jobs']) {
+    await tab.visit(PAGES[page]);
+    const names = tab.main.locator('.tile :is(strong, .muted > span), .jobs td:has(a[href*="cluster="])');
+    await shows(names, 'sim-berlin-2');
+    await atBothWidths(tab, `demo-${page}`, async () => assert.deepEqual(await cutTexts(names), []));
+  }
 });
 
 test('the overview names what needs attention, each with its next step', async (t) => {

@@ -41,7 +41,7 @@ export function Frame({ user }) {
     ...Object.fromEntries(pages.map((page) => [`g ${page.key}`, () => go(`#/${page.name}`)])),
   });
   const [first = 'overview'] = current.parts;
-  const section = first === 'submit' ? 'jobs' : first;
+  const section = ['submit', 'compare'].includes(first) ? 'jobs' : first;
   const links = pages.map(({ name, icon }) => html`
     <a href="#/${name}" aria-current=${name === section ? 'page' : undefined}>
       <svg viewBox="0 0 16 16" aria-hidden="true"><path d=${icon} /></svg>${words(name)}

@@ -9,7 +9,6 @@ import { Member } from '../pages/fleet/member.js';
 import { Pool } from '../pages/fleet/pool.js';
 import { GameDays } from '../pages/game_days.js';
 import { Hub } from '../pages/hub.js';
-import { Job } from '../pages/job.js';
 import { Jobs } from '../pages/jobs.js';
 import { Models } from '../pages/models.js';
 import { Model } from '../pages/models/model.js';
@@ -21,6 +20,10 @@ import { Service, Services } from '../pages/services.js';
 import { StoreUsage } from '../pages/store.js';
 import { Submit } from '../pages/submit.js';
 import { Empty, Heading } from '../parts/layout.js';
+import { onDemand } from './on_demand.js';
+
+const Job = onDemand(async () => (await import('../pages/job.js')).Job);
+const Compare = onDemand(async () => (await import('../pages/compare.js')).Compare);
 
 /** The entries of the navigation. `key` follows `g` on the keyboard, and `icon` is a path on a grid of 16 by 16. */
 export const PAGES = [
@@ -44,6 +47,7 @@ const FLEET_VIEWS = new Map([['members', Member], ['pools', Pool], ['gamedays', 
 export function pageAt({ parts, query, path }) {
   const [page = 'overview', group, name] = parts;
   if (page === 'submit') return html`<${Submit} query=${query} />`;
+  if (page === 'compare') return html`<${Compare} query=${query} />`;
   if (page === 'models' && name) return html`<${Model} key=${path} namespace=${group} name=${name} query=${query} />`;
   if (page === 'pipelines' && name) return html`<${PipelineRun} key=${path} namespace=${group} name=${name} query=${query} />`;
   // `kfp.Client` prints these links, with an id that is `NAMESPACE.NAME`.

@@ -74,3 +74,12 @@ export function quantity(text) {
   const [, digits, unit, binary] = match;
   return Number(digits) * (binary ? 1024 ** ('KMGTPE'.indexOf(unit) + 1) : SCALES[unit]);
 }
+
+/** @param {number | null | undefined} value Null if it is not finite, and undefined if it was not logged. */
+export function metric(value, digits = 5) {
+  if (value === undefined) return NONE;
+  if (value === null) return 'NaN';
+  const rounded = Number(value.toPrecision(digits));
+  const isPlain = rounded === 0 || (Math.abs(rounded) >= 1e-4 && Math.abs(rounded) < 1e6);
+  return isPlain ? String(rounded) : rounded.toExponential().replace('+', '');
+}

@@ -11,7 +11,7 @@ let prefixAt = -Infinity;
 addEventListener('keydown', (event) => {
   if (event.isComposing || document.querySelector('dialog[open]')) return;
   const isCommand = (event.ctrlKey || event.metaKey) && !event.altKey;
-  const isTyping = event.target instanceof Element && event.target.matches('input, textarea, select');
+  const isTyping = event.target instanceof Element && event.target.matches('input:not([type=checkbox]), textarea, select');
   if (isTyping && !isCommand) return;
   const hasPrefix = event.timeStamp - prefixAt < SEQUENCE_MS;
   const prefix = hasPrefix ? 'g ' : '';

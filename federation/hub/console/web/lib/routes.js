@@ -32,8 +32,14 @@ function route(_name, template) {
 /** @type {<N extends keyof Routes>(name: N, template: Routes[N]['path']) => (query?: Routes[N]['query']) => UrlOf<N>} */
 const view = (_name, template) => (query) => withQuery(template, query);
 
-/** @type {<N extends 'JOB' | 'EXPLAIN_JOB' | 'JOB_USE' | 'OUTPUTS'>(name: N, template: Routes[N]['path']) => (job: ObjectRef) => UrlOf<N>} */
+/** @type {<N extends 'JOB' | 'EXPLAIN_JOB' | 'JOB_USE' | 'OUTPUTS' | 'CHECKPOINTS' | 'PROVENANCE' | 'JOB_FAILURES'>(name: N, template: Routes[N]['path']) => (job: ObjectRef) => UrlOf<N>} */
 const ofJob = (name, template) => (object) => route(name, template)(/** @type {any} */ (object), { kind: object.kind });
+
+/**
+ * Tells states of one answer apart. The browser does not send the added part.
+ * @type {<T>(url: import('./http.js').Url<T>, version: unknown) => import('./http.js').Url<T>}
+ */
+export const versioned = (url, version) => `${url}#${version}`;
 
 export const session = view('SESSION', '/muster/v1/session');
 export const overview = view('OVERVIEW', '/muster/v1/overview');
@@ -55,6 +61,16 @@ export const why = ofJob('EXPLAIN_JOB', '/muster/v1/namespaces/{namespace}/jobs/
 export const jobUse = ofJob('JOB_USE', '/muster/v1/namespaces/{namespace}/jobs/{name}/use');
 export const outputs = ofJob('OUTPUTS', '/muster/v1/namespaces/{namespace}/jobs/{name}/outputs');
 export const curves = route('CURVES', '/muster/v1/namespaces/{namespace}/jobs/{name}/curves');
+export const checkpoints = ofJob('CHECKPOINTS', '/muster/v1/namespaces/{namespace}/jobs/{name}/checkpoints');
+export const provenance = ofJob('PROVENANCE', '/muster/v1/namespaces/{namespace}/jobs/{name}/provenance');
+export const failures = ofJob('JOB_FAILURES', '/muster/v1/namespaces/{namespace}/jobs/{name}/failures');
+export const runHistory = view('RUN_HISTORY', '/muster/v1/run-history');
+export const comparison = view('COMPARISON', '/muster/v1/curves');
+
+export const treeFolder = route('TREE_FOLDER', '/muster/v1/namespaces/{namespace}/trees/{name}/folder');
+export const treeFile = route('TREE_FILE', '/muster/v1/namespaces/{namespace}/trees/{name}/file');
+export const liveOutputs = route('LIVE_OUTPUTS', '/muster/v1/namespaces/{namespace}/pods/{name}/outputs');
+export const liveFile = route('LIVE_FILE', '/muster/v1/namespaces/{namespace}/pods/{name}/outputs/file');
 
 export const pipelineRuns = view('PIPELINE_RUNS', '/muster/v1/pipelineruns');
 export const pipelineRun = route('PIPELINE_RUN', '/muster/v1/namespaces/{namespace}/pipelineruns/{name}');

@@ -45,3 +45,24 @@ export function ranges(text) {
     return [Number(first), Number(last)];
   });
 }
+
+/** The sequences of ECMA-48: colours and movements, titles and links, and short ones. The last may be incomplete. */
+// eslint-disable-next-line no-control-regex
+const ESCAPES = /\x1b(?:\[[ -?]*[@-~]?|\][^\x07\x1b\n]*\x07?|[ -/]*[0-~]?)|\x07/g;
+
+/**
+ * Removes a log's escape codes, and keeps only the last state of a line that a progress bar has rewritten.
+ * @param {string} log
+ */
+export function plainLog(log) {
+  const lines = log.replace(ESCAPES, '').split('\n');
+  return lines.map((line) => line.split('\r').findLast((state) => state.trim()) ?? '').join('\n');
+}
+
+/**
+ * Joins words so that a shell splits them in the same way.
+ * @param {string[]} command
+ */
+export function shellLine(command) {
+  return command.map((word) => (/^[-\w@%+=:,./]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`)).join(' ');
+}

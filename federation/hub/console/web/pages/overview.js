@@ -7,6 +7,7 @@ import { withQuery } from '../lib/query.js';
 import * as routes from '../lib/routes.js';
 import { words } from '../lib/text.js';
 import { bar, gpuLegend, gpuParts } from '../parts/bars.js';
+import { failureItem, useFailures } from '../parts/failures.js';
 import { TeamChoice } from '../parts/filters.js';
 import { Empty, Figure, Heading, Message, Panel, loaded } from '../parts/layout.js';
 import { jobLink, maySee, objectLink } from '../parts/links.js';
@@ -44,7 +45,7 @@ export function Overview({ query: { namespace } }) {
       ${figures(overview, namespace)}
       ${gpus(overview, namespace)}
       <div class="columns with-wide-side">
-        ${attention(overview.attention)}
+        <${Findings} findings=${overview.attention} />
         <div class="stack">
           ${maySee('queues') && html`<${NextInLine} namespace=${namespace} />`}
           ${maySee('jobs') && html`<${IdleJobs} namespace=${namespace} />`}
@@ -94,10 +95,13 @@ function Members() {
   return html`<div class="member-strip minor">${members.map((member) => tile({ ...member, fragmented: 0 }))}</div>`;
 }
 
-/** @param {api.Attention[]} findings */
-function attention(findings) {
+/** @param {{ findings: api.Attention[] }} props */
+function Findings({ findings }) {
+  const failures = useFailures(findings.flatMap(({ reason, object: job, message, since }) => (
+    reason === 'JobFailed' && job ? [{ job, title: `${job.namespace}/${job.name}`, reason: message, version: since }] : [])));
+  const others = findings.filter(({ reason }) => reason !== 'JobFailed');
   // Without keys, a new finding would turn the focused link into that of another object.
-  const items = findings.map((finding) => html`<li key=${JSON.stringify([finding.reason, finding.object])}>
+  const items = others.map((finding) => html`<li key=${JSON.stringify([finding.reason, finding.object])}>
     <div>
       <strong><${State} state=${words(finding.severity)}>${words(finding.reason)}<//></strong>
       <span>${finding.object && objectLink(finding.object)}</span>
@@ -105,6 +109,7 @@ function attention(findings) {
     </div>
     <p><${Message} text=${finding.message} /> <span class="muted"><${Message} text=${finding.nextStep} /></span></p>
   </li>`);
+  items.push(...failures.map((group) => failureItem(group, 'failed job')));
   return html`<${Panel} title="Needs attention" note=${items.length > 0 && number(items.length)}>
     ${items.length > 0
       ? html`<ul class="attention">${items}</ul>`

@@ -16,6 +16,7 @@ import { Plan, planJobs } from './plan.js';
 
 /** @import { ApiRequest, JobPlan, ObjectRef, OfferedAction } from 'api' */
 /** @import { Polled } from '../lib/poll.js' */
+/** @typedef {ObjectRef & { version?: number, alias?: string }} Subject */
 /** @typedef {{ offers: OfferedAction[], plans: JobPlan[] }} Preview */
 
 /** The confirmation of the user's last action. */
@@ -24,10 +25,10 @@ export const confirmation = new Store('');
 /** The hub tries each action as a dry run, so the offers are read seldom. */
 const OFFERS_MS = 20_000;
 
-/** @param {ObjectRef} object */
-const offersOf = ({ kind, namespace, name }) => routes.actions({ kind, namespace, name });
+/** @param {Subject} object */
+const offersOf = ({ kind, namespace, name, version, alias }) => routes.actions({ kind, namespace, name, version, alias });
 
-/** @param {{ object: ObjectRef, state?: string }} props A change of `state` reads the offers again at once. */
+/** @param {{ object: Subject, state?: string }} props A change of `state` reads the offers again at once. */
 export function Actions({ object, state }) {
   const url = offersOf(object);
   const polled = usePoll(url, OFFERS_MS, state);
@@ -40,11 +41,11 @@ export function Actions({ object, state }) {
   return html`${buttons}${chosen && html`<${Confirm} object=${object} name=${chosen} onClose=${() => setChosen('')} />`}`;
 }
 
-/** @type {(object: ObjectRef, name: string) => Promise<Preview>} */
+/** @type {(object: Subject, name: string) => Promise<Preview>} */
 async function readPreview(object, name) {
   const { actions } = await get(offersOf(object));
   const offers = actions.filter((offer) => offer.name === name);
-  const bodies = name === 'retry' ? offers.map((offer) => offer.request.body) : [];
+  const bodies = name === 'retry' && object.kind === 'Job' ? offers.map((offer) => offer.request.body) : [];
   return { offers, plans: bodies.length > 0 ? await planJobs(object.namespace, bodies) : [] };
 }
 
@@ -71,12 +72,17 @@ function Confirm({ object, name, onClose }) {
   const [index, setIndex] = useState(0);
   const [problem, setProblem] = useState('');
   const [isSending, setSending] = useState(false);
-  function read() {
+  const [alias, setAlias] = useState(/** @type {string | undefined} */ (undefined));
+  const [readings, setReadings] = useState(0);
+  const read = () => setReadings(readings + 1);
+  useLayoutEffect(() => {
+    let isCurrent = true;
     setPreview({});
     setProblem('');
-    readPreview(object, name).then((data) => setPreview({ data }), (error) => setPreview({ failure: asFailure(error) }));
-  }
-  useLayoutEffect(read, []);
+    const reading = readPreview({ ...object, alias }, name).then((data) => ({ data }), (error) => ({ failure: asFailure(error) }));
+    reading.then((answer) => isCurrent && setPreview(answer));
+    return () => void (isCurrent = false);
+  }, [alias, readings]);
   const offer = preview.data?.offers[index];
   /** @param {OfferedAction} action */
   async function carryOut(action) {
@@ -98,6 +104,7 @@ function Confirm({ object, name, onClose }) {
   const title = `${verb}: ${object.name}`;
   return html`<${Dialog} label=${title} onClose=${onClose}>
     <header><h2>${title}</h2></header>
+    ${name === 'promote' && aliasField(alias ?? offer?.choice ?? '', setAlias)}
     ${loaded(preview, ({ offers, plans }) => html`
       <div class="body">
         ${offers.length > 1 && choices(offers, index, setIndex)}
@@ -109,10 +116,16 @@ function Confirm({ object, name, onClose }) {
       <span class="muted">The audit log records this in your name.</span>
       <button onClick=${onClose} autofocus>Close</button>
       ${problem && html`<button onClick=${read}>Preview again</button>`}
-      ${offer && !problem && html`<button class=${offer.destructive ? 'danger' : 'primary'} disabled=${isSending}
+      ${offer && !problem && html`<button class=${offer.destructive ? 'danger' : 'primary'} disabled=${isSending || alias === ''}
         onClick=${() => carryOut(offer)}>${offer.title}</button>`}
     </footer>
   <//>`;
+}
+
+/** @type {(alias: string, change: (alias: string) => void) => import('../lib/html.js').Content} */
+function aliasField(alias, change) {
+  return html`<div class="body"><label class="field">Alias<input value=${alias} maxlength="63" spellcheck=${false}
+    onInput=${(/** @type {import('./filters.js').FieldEvent} */ event) => change(event.currentTarget.value)} /></label></div>`;
 }
 
 /**

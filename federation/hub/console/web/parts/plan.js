@@ -50,7 +50,7 @@ function offer(cluster) {
 function details({ rejected, lines }) {
   if (rejected) return html`<${Message} text=${rejected.reason} /> <${Message} text=${rejected.fix} />`;
   const charged = lines?.filter((line) => Number(line.amount) > 0) ?? [];
-  return charged.map((line) => html`<div>${words(line.kind)} ${money(line.amount)}: ${line.basis}</div>`);
+  return charged.map((line) => html`<div>${line.kind === 'waste' ? 'Lost work' : words(line.kind)} ${money(line.amount)}: ${line.basis}</div>`);
 }
 
 /** @type {(clusters: ClusterPlan[], chosen: string | null) => import('../lib/html.js').Content} */

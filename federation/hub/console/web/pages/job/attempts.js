@@ -34,9 +34,10 @@ export function Attempts({ job }) {
   }
   /** @type {import('../../parts/table.js').Column<JobRun>[]} */
   const columns = [
+    ...(job.indexes ? [{ title: 'Index', cell: (/** @type {JobRun} */ run) => html`<div class="indexes">${run.indexes || NONE}</div>` }] : []),
     { title: 'Cluster', cell: (run) => memberLink(run.cluster), style: 'whole' },
     { title: 'Outcome', cell: outcome, style: 'whole' },
-    { title: 'Start', cell: (run) => moment(run.start).slice(5), style: 'whole extra muted' },
+    { title: 'Start', cell: (run) => moment(run.start).slice(5), style: `whole extra muted ${job.indexes ? 'spare' : ''}` },
     { title: 'Timeline', cell: span, style: 'grow' },
     { title: 'Time', cell: (run) => duration((endOf(run) - Date.parse(run.start)) / 1000), style: 'number minor' },
     { title: 'Use', cell: (run) => percent(run.usePercent), style: 'number extra' },

@@ -1,50 +1,39 @@
 // The scalars that a job has logged. Each pod of a sweep has a line, and a dashed rule marks each interruption.
 
-import { counted, number } from '../../lib/format.js';
+import { number } from '../../lib/format.js';
 import { html } from '../../lib/html.js';
 import { usePoll } from '../../lib/poll.js';
 import * as routes from '../../lib/routes.js';
-import { Choice } from '../../parts/filters.js';
-import { Notice, Panel } from '../../parts/layout.js';
-import { LeftOut, table } from '../../parts/table.js';
-import { useEffect, useState } from '../../vendor/hooks.js';
-import { MOST_NAMED, extent, linesOf, plot, sample, valueText } from './plot.js';
+import { extent } from '../../lib/scale.js';
+import { lastOf, linesOf, stopsOf } from '../../parts/curves/lines.js';
+import { CurvePanel, chosenTags } from '../../parts/curves/panel.js';
+import { BY_METRIC, byMetric, metricColumn } from '../../parts/metrics.js';
+import { table } from '../../parts/table.js';
+import { useLayoutEffect, useMemo, useState } from '../../vendor/hooks.js';
 
-/** @import { JobDetail } from 'api' */
-/** @import { Line } from './plot.js' */
+/** @import { Line } from '../../parts/curves/lines.js' */
 
-const ORDERS = [['', 'Lowest first'], ['max', 'Highest first']];
-
-/** @type {import('../../parts/table.js').Column<Line & { rank: number }>[]} */
-const COLUMNS = [
-  { title: 'Pod', cell: (line) => html`${sample(line.rank)} ${line.label}`, style: 'grow' },
-  { title: 'Interrupted at', cell: (line) => line.stops.map(number).join('; '), style: 'minor' },
-  { title: 'Step', cell: (line) => number(extent(line.parts.flatMap((part) => part.steps))[1]), style: 'number minor' },
-  { title: 'Last', cell: (line) => valueText(line.last), style: 'number' },
-];
-
-/** @param {{ job: JobDetail, query: import('../../lib/query.js').Query }} props */
+/** @param {{ job: import('api').JobDetail, query: import('../../lib/query.js').Query }} props */
 export function Curves({ job, query }) {
-  const [firstTag, setFirstTag] = useState(/** @type {string | undefined} */ (undefined));
-  const tag = query.curve ?? firstTag;
-  const { namespace, name, kind } = job;
-  const curves = usePoll(routes.curves({ namespace, name }, { kind, tags: tag }), 3000).data;
-  useEffect(() => setFirstTag((known) => known ?? curves?.tags[0]), [curves]);
-  if (!curves || !tag) return null;
-  const sign = query.best === 'max' ? -1 : 1;
+  const [known, setKnown] = useState(/** @type {string[]} */ ([]));
+  const tags = chosenTags(query, known);
+  const curves = usePoll(routes.curves(job, { kind: job.kind, tags: tags.join('\n') }), 3000).data;
+  useLayoutEffect(() => setKnown(curves?.tags ?? []), [curves?.tags.join('\n')]);
+  const lines = useMemo(() => (curves ? linesOf([{ name: '', curves }]) : []), [curves]);
+  if (!curves || tags.length === 0) return null;
+  const order = query.sort ?? (query.best === 'max' ? '-' : '') + BY_METRIC + tags[0];
   /** @param {Line} line */
-  const score = (line) => (line.last == null ? Number.MAX_VALUE : sign * line.last);
-  const lines = linesOf(curves, tag).sort((a, b) => score(a) - score(b));
-  const controls = html`<${Choice} name="curve" label="Curve" value=${tag} options=${curves.tags.map((one) => [one, one])} />
-    ${lines.length > 1 && html`<${Choice} name="best" label="Order" options=${ORDERS} />`}`;
-  const note = curves.pending > 0 && `Reading ${counted(curves.pending, 'more pod')}`;
-  return html`<${Panel} title="Curves" note=${note} controls=${controls}>
-    <div class="body">
-      ${curves.next != null && html`<${Notice} text="These are the first ${curves.next} pods. \`muster curves ${name} -n ${namespace}\` compares all." />`}
-      ${curves.warnings.map((text) => html`<${Notice} text=${text} />`)}
-      ${plot(tag, lines)}
-    </div>
-    ${table(COLUMNS, lines.slice(0, MOST_NAMED).map((line, rank) => ({ ...line, rank })))}
-    <${LeftOut} count=${lines.length - MOST_NAMED}>They are drawn in grey.<//>
-  <//>`;
+  const stops = (line) => stopsOf(line, tags[0]).map(number).join('; ');
+  /** @param {(line: Line) => import('../../lib/html.js').Content} name */
+  function legend(name) {
+    /** @type {import('../../parts/table.js').Column<Line>[]} */
+    const columns = [
+      { title: 'Run', cell: name, style: 'grow whole' },
+      ...(lines.some(stops) ? [{ title: 'Interrupted at', cell: stops, style: 'number minor' }] : []),
+      { title: 'Step', cell: (line) => number(extent(line.parts.map(({ series }) => series.steps))[1]), style: 'number minor' },
+      ...tags.map((tag) => metricColumn(tag, (/** @type {Line} */ line) => lastOf(line, tag))),
+    ];
+    return html`<div class="scrolled">${table(columns, byMetric(lines, order, lastOf), { order, key: (line) => line.position })}</div>`;
+  }
+  return html`<${CurvePanel} answers=${[curves]} lines=${lines} tags=${tags} query=${query} legend=${legend} />`;
 }

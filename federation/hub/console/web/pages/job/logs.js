@@ -4,6 +4,7 @@ import { html } from '../../lib/html.js';
 import { asFailure, open } from '../../lib/http.js';
 import * as routes from '../../lib/routes.js';
 import { tabVisible, useStore } from '../../lib/store.js';
+import { plainLog } from '../../lib/text.js';
 import { Choice } from '../../parts/filters.js';
 import { Empty, Message, Panel } from '../../parts/layout.js';
 import { useLayoutEffect, useMemo, useRef, useState } from '../../vendor/hooks.js';
@@ -96,7 +97,7 @@ export function Logs({ job, query }) {
   const pod = job.pods.find(({ name }) => name === (query.pod ?? usual)) ?? mostTelling(job);
   const container = pod.containers.find((name) => name === query.container) ?? pod.containers[0];
   const url = routes.log(job.namespace, pod.name, { container, tailLines: TAIL_LINES, follow: true });
-  const pods = job.pods.map(({ name, phase }) => [name, `${name} (${phase})`]);
+  const pods = job.pods.map(({ name, label, phase }) => [name, `${label || name} (${phase})`]);
   const containers = pod.containers.map((name) => [name, name]);
   const choices = html`
     ${pods.length > 1 && html`<${Choice} name="pod" label="Pod" options=${pods} value=${pod.name} />`}
@@ -122,7 +123,7 @@ function Log({ url, isActive, choices, command }) {
   const reason = problem && html`<${Message} text=${problem} />`;
   return html`<${Panel} title="Log" note=${NOTES[status] || (text && reason)} controls=${html`${again}${choices}`}>
     ${text
-      ? html`<pre class="log" ref=${element} tabindex="0" onScroll=${scroll}>${text.replace(/\r\n?/g, '\n')}</pre>`
+      ? html`<pre class="log" ref=${element} tabindex="0" onScroll=${scroll}>${plainLog(text)}</pre>`
       : html`<${Empty} title=${problem ? 'The log cannot be read' : 'No output'}>${reason}<//>`}
     ${text && html`<footer><span>All of it: <code>${command}</code></span></footer>`}
   <//>`;

@@ -3,6 +3,7 @@
 import { duration, moment } from '../../lib/format.js';
 import { html } from '../../lib/html.js';
 import * as routes from '../../lib/routes.js';
+import { plainLog } from '../../lib/text.js';
 import { memberLink } from '../../parts/links.js';
 import { useTail } from './logs.js';
 
@@ -26,5 +27,5 @@ export function FirstFailure({ job, failed }) {
   const { text } = useTail(routes.log(namespace, failed.pod, { container: failed.container, tailLines: LAST_LINES }), false);
   return html`
     <p><strong>Failed first:</strong> pod ${failed.pod} on Node ${failed.node} of ${memberLink(failed.cluster)}: ${failed.evidence}</p>
-    ${text && html`<pre class="log" tabindex="0">${text.replace(/\r\n?/g, '\n')}</pre>`}`;
+    ${text && html`<pre class="log" tabindex="0">${plainLog(text)}</pre>`}`;
 }

@@ -5,8 +5,10 @@ import { NONE, bytes, moment } from '../../lib/format.js';
 import { html } from '../../lib/html.js';
 import { usePoll } from '../../lib/poll.js';
 import * as routes from '../../lib/routes.js';
+import { Actions } from '../../parts/actions.js';
 import { Empty, Facts, Heading, Panel, loaded } from '../../parts/layout.js';
 import { joined, memberLink, objectLink } from '../../parts/links.js';
+import { digest, originFacts } from '../../parts/origin.js';
 import { table } from '../../parts/table.js';
 
 /** @import * as api from 'api' */
@@ -15,9 +17,6 @@ import { table } from '../../parts/table.js';
 
 /** @param {api.ModelVersion} version */
 const metrics = (version) => Object.entries(version.metrics).map(([name, value]) => `${name} ${value}`).join(', ');
-
-/** @param {string} whole */
-const digest = (whole) => html`<code title=${whole}>${whole.slice(0, 19)}</code>`;
 
 /** @type {Column<api.ModelVersion>[]} */
 const VERSIONS = [
@@ -38,16 +37,16 @@ const MOVES = [
 ];
 
 /** @type {(lineage: api.ModelLineage, namespace: string) => Record<string, Content>} */
-function training({ kind, job, run, cluster, user, images, workdir, datasets }, namespace) {
+function training({ kind, job, run, cluster, user, images, workdir, datasets, provenance }, namespace) {
   const inputs = datasets.map((dataset) => html`<div>${dataset.name} ${dataset.version} ${digest(dataset.digest)}</div>`);
   return {
     Job: objectLink({ kind, namespace, name: job }, job),
     Attempt: run,
     Member: memberLink(cluster),
     'Submitted by': user,
-    Images: images.join(', '),
-    'Working folder': workdir && digest(workdir),
-    Datasets: inputs.length > 0 && inputs,
+    ...(provenance
+      ? originFacts(provenance, { kind, namespace })
+      : { Images: images.join(', '), Code: workdir && digest(workdir), Datasets: inputs.length > 0 && inputs }),
   };
 }
 
@@ -72,7 +71,7 @@ function details({ namespace, aliases, versions, history }, wanted) {
   /** @param {api.ModelVersion} version */
   const mark = (version) => (version === chosen ? 'chosen' : '');
   return html`<p class="headline">${summary || 'No version has an alias.'}</p>
-    <div class="columns with-side">
+    <div class="columns">
       <div class="stack">
         <${Panel} title="Versions">${table(VERSIONS, [...versions].reverse(), { mark, key: ({ version }) => version })}<//>
         ${history.length > 0 && html`<${Panel} title="History">${table(MOVES, [...history].reverse())}<//>`}
@@ -84,6 +83,9 @@ function details({ namespace, aliases, versions, history }, wanted) {
 /** @param {{ namespace: string, name: string, query: import('../../lib/query.js').Query }} props */
 export function Model({ namespace, name, query }) {
   const polled = usePoll(routes.model({ namespace, name }), 3000);
-  return html`<${Heading} title=${`${namespace}/${name}`} parent=${['Models', '#/models']} />
+  const version = polled.data?.versions.findLast((one) => !query.version || String(one.version) === query.version)?.version ?? 0;
+  return html`<${Heading} title=${`${namespace}/${name}`} parent=${['Models', '#/models']}>
+      ${version > 0 && html`<${Actions} object=${{ kind: 'Model', namespace, name, version }} />`}
+    <//>
     ${loaded(polled, (model) => details(model, query.version))}`;
 }

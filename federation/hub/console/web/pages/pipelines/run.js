@@ -4,6 +4,8 @@ import { NONE, duration, moment, money } from '../../lib/format.js';
 import { html } from '../../lib/html.js';
 import { usePoll } from '../../lib/poll.js';
 import * as routes from '../../lib/routes.js';
+import { Actions } from '../../parts/actions.js';
+import { Failures, MOST_FAILED, useFailures } from '../../parts/failures.js';
 import { Empty, Facts, Heading, Notice, Panel, loaded } from '../../parts/layout.js';
 import { joined, memberLink, objectLink } from '../../parts/links.js';
 import { State } from '../../parts/state.js';
@@ -19,9 +21,9 @@ const note = ({ message, metrics }) => message || Object.entries(metrics).map(([
 
 /** @type {(namespace: string) => import('../../parts/table.js').Column<api.PipelineStep>[]} */
 const columns = (namespace) => [
-  { title: 'Step', cell: ({ job, path }) => (job ? objectLink({ kind: 'Job', namespace, name: job }, path) : path) },
-  { title: 'State', cell: (step) => html`<${State} state=${step.state} />` },
-  { title: 'Member', cell: (step) => (step.cluster ? memberLink(step.cluster) : NONE), style: 'minor' },
+  { title: 'Step', cell: ({ job, path }) => (job ? objectLink({ kind: 'Job', namespace, name: job }, path) : path), style: 'roomy' },
+  { title: 'State', cell: (step) => html`<${State} state=${step.state} />${step.retries > 0 && html` <span class="muted whole">try ${step.retries + 1}</span>`}` },
+  { title: 'Member', cell: (step) => (step.cluster ? memberLink(step.cluster) : NONE), style: 'minor whole' },
   { title: 'Time', cell: (step) => (step.cluster ? duration(step.durationMs / 1000) : NONE), style: 'number' },
   { title: 'Cost', cell: (step) => (step.cluster ? money(step.cost) : NONE), style: 'number minor' },
   { title: 'Note', cell: (step) => note(step) || NONE, style: 'minor' },
@@ -44,6 +46,14 @@ function facts({ run, cost, outputs, outputsTree, models }) {
   };
 }
 
+/** @param {{ namespace: string, steps: api.PipelineStep[] }} props */
+function FailedSteps({ namespace, steps }) {
+  const failed = steps.flatMap(({ state, job, path, message }) => (
+    state === 'Failed' && job ? [{ job: { kind: 'Job', namespace, name: job }, title: path, reason: message }] : []));
+  const groups = useFailures(failed.slice(0, MOST_FAILED));
+  return html`<${Failures} groups=${groups} noun="step" note=${failed.length > MOST_FAILED && `of the first ${MOST_FAILED} failed steps`} />`;
+}
+
 /** @type {(detail: api.PipelineRunDetail, chosen: string | undefined) => Content} */
 function details(detail, chosen) {
   const { run, nodes, steps, moreSteps } = detail;
@@ -51,9 +61,11 @@ function details(detail, chosen) {
     ? table(columns(run.namespace), steps, { key: ({ path }) => path })
     : html`<${Empty} title="No step has begun" />`;
   return html`${run.phase === 'Failed' && html`<${Notice} tone="failed" text=${run.message} />`}
+    ${detail.warnings.map((text) => html`<${Notice} text=${text} />`)}
     <${Panel} title="Graph"><${Graph} nodes=${nodes} chosen=${chosen} /><//>
     <div class="columns with-side">
       <div class="stack">
+        <${FailedSteps} namespace=${run.namespace} steps=${steps} />
         <${Panel} title="Steps" note=${chosen}>${list}<${LeftOut} count=${moreSteps}>Choose a node of the graph.<//><//>
       </div>
       <div class="stack"><${Panel} title="Run"><${Facts} facts=${facts(detail)} /><//></div>
@@ -64,6 +76,8 @@ function details(detail, chosen) {
 export function PipelineRun({ namespace, name, query }) {
   const polled = usePoll(routes.pipelineRun({ namespace, name }, { step: query.step }), 2000);
   const state = polled.data && html`<${State} state=${polled.data.run.phase} />`;
-  return html`<${Heading} title=${`${namespace}/${name}`} parent=${['Pipelines', '#/pipelines']} beside=${state} />
+  return html`<${Heading} title=${`${namespace}/${name}`} parent=${['Pipelines', '#/pipelines']} beside=${state}>
+      ${polled.data && html`<${Actions} object=${{ kind: 'PipelineRun', namespace, name }} state=${polled.data.run.phase} />`}
+    <//>
     ${loaded(polled, (detail) => details(detail, query.step))}`;
 }
