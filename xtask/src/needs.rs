@@ -31,7 +31,7 @@ pub static NEEDS: &[Need] = &[
     need(ROOT, "[ $(id -u) = 0 ] && unshare --net --pid --fork --mount-proc true", &[CLUSTERS, SANDBOXES, MOUNTS, &[PROTECTIONS]])
         .advice(r#"sudo -E env "PATH=$PATH" cargo xtask test"#),
     need(MICROMAMBA, "has micromamba", &[CONDA_ONLY]).advice(INSTALL_MICROMAMBA),
-    need("git", "has git", &[&["tidy", "plant", "check", "scripts", "console", "unit tests::git::"], SESSIONS])
+    need("git", "has git", &[&["tidy", "plant", "check", "scripts", "console", "unit tests::git::", "unit verbs::jobs::git::"], SESSIONS])
         .conda("git=2 git").apt("git"),
     need("Go 1.26", "go -C e2e/kube/hey list -m", &[INSTALLERS, SESSIONS, CLUSTERS])
         .conda("go-nocgo=1.26 go"),

@@ -105,6 +105,13 @@ join_with_kfp() {
     join "$1" "nodes: [{count: 1, cpu: '2', memory: 8Gi}], env: {PYTHONPATH: '$packages', PIP_NO_INDEX: '1'}"
 }
 
+# commit_all FOLDER: makes it a git repository without changes.
+commit_all() {
+    git -C "$1" init --quiet
+    git -C "$1" add .
+    git -C "$1" -c user.name=Ada -c user.email=ada@example.org commit --quiet --message Work
+}
+
 # field NAME: prints a field of the JSON on standard input.
 field() {
     python3 -c 'import json, sys; print(json.load(sys.stdin)[sys.argv[1]])' "$1"

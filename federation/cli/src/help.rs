@@ -12,13 +12,16 @@ pub struct Group {
 pub const GROUPS: [Group; 7] = [
     Group {
         heading: "Run jobs",
-        commands: &["run", "sbatch", "pipeline", "notebook", "apply", "new", "plan", "retry", "cancel", "delete"],
+        commands: &[
+            "run", "sbatch", "pipeline", "notebook", "apply", "new", "plan", "retry", "rerun", "debug", "cancel",
+            "delete",
+        ],
     },
     Group {
         heading: "Follow jobs",
         commands: &[
-            "queue", "why", "wait", "logs", "curves", "exec", "ssh", "attach", "get", "describe", "events",
-            "console",
+            "queue", "why", "wait", "logs", "history", "curves", "exec", "ssh", "attach", "get", "describe",
+            "events", "console",
         ],
     },
     Group {

@@ -9,9 +9,9 @@ use super::configuration::export;
 use super::data::{checkpoint, dataset, gateway, model, serve, services, store};
 use super::fleet::replay::whatif;
 use super::fleet::{burst, chaos, cluster, cost, gameday, idle, lost, node, prices, status, top};
-use super::follow::{console, curves, describe, events, exec, get, logs, queue, ssh, wait, why};
+use super::follow::{console, curves, describe, events, exec, get, history, logs, queue, ssh, wait, why};
 use super::jobs::run::outputs::command as outputs;
-use super::jobs::run::{retry, sbatch};
+use super::jobs::run::{debug, rerun, retry, sbatch};
 use super::jobs::{apply, cancel, delete, new, notebook, pipeline, plan};
 use super::operate::{replicas, upgrade};
 use crate::exit::Exit;
@@ -31,6 +31,12 @@ pub enum Verb {
     Pipeline(Box<pipeline::PipelineArgs>),
     /// Run the failed indexes of a job again
     Retry(retry::RetryArgs),
+    /// Repeat a job with the same code, image and data
+    Rerun(Box<rerun::RerunArgs>),
+    /// Open a shell with a job's image, code, data and last checkpoint
+    Debug(Box<debug::DebugArgs>),
+    /// List runs with their cost, values and final metrics
+    History(history::HistoryArgs),
     /// Fetch the files that a job's pods wrote to $MUSTER_OUTPUT
     Outputs(outputs::OutputsArgs),
     /// List templates of jobs, or print one as a manifest
@@ -47,7 +53,7 @@ pub enum Verb {
     Exec(exec::ExecArgs),
     /// Reach a pod with ssh, scp, rsync or an editor
     Ssh(ssh::SshArgs),
-    /// Plot the loss and other scalars that a job has logged
+    /// Plot the loss and other scalars that jobs have logged
     Curves(curves::CurvesArgs),
     /// Stream a pod's output from now on
     Attach(exec::AttachArgs),
@@ -137,6 +143,9 @@ pub async fn run(verb: Verb) -> anyhow::Result<Exit> {
         Verb::Run(args) => Box::pin(super::jobs::run::run(*args)).await,
         Verb::Sbatch(args) => Box::pin(sbatch::run(args)).await,
         Verb::Retry(args) => Box::pin(retry::run(args)).await,
+        Verb::Rerun(args) => Box::pin(rerun::run(*args)).await,
+        Verb::Debug(args) => Box::pin(debug::run(*args)).await,
+        Verb::History(args) => Box::pin(history::run(args)).await,
         Verb::Outputs(args) => Box::pin(outputs::run(args)).await,
         Verb::New(args) => new::run(args).await,
         Verb::Wait(args) => Box::pin(wait::run(args)).await,

@@ -1,25 +1,28 @@
-//! `muster curves`: plots the scalars that a job has logged, or prints them as CSV.
+//! `muster curves`: plots the scalars that jobs have logged, or prints them as CSV.
 
-mod plot;
+pub mod plot;
 
+use std::collections::BTreeSet;
 use std::io::IsTerminal;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use futures::future::try_join_all;
 use muster_api::curves::JobCurves;
+use muster_api::run_history::{ComparedJob, Comparison, ComparisonQuery};
 use muster_api::{routes, to_json};
 use muster_kubeapi::manifests::indexes::Indexes;
 
 use self::plot::{number, plot};
 use super::ranking::Ranking;
-use super::series::{self, Line};
+use super::series::{self, Line, listed};
 use super::terminal;
 use super::tracked_job::outcome;
 use crate::client::Api;
 use crate::exit::{Exit, Failure};
 use crate::verbs::data::files;
 use crate::verbs::fleet::cost::sheet::as_text;
-use crate::verbs::input::pick::JobName;
+use crate::verbs::input::run_name::RunName;
 use crate::verbs::jobs::run::outputs::read_job;
 use crate::verbs::print::grid::grid;
 use crate::verbs::print::output::DataFormat;
@@ -28,7 +31,7 @@ use crate::verbs::requests::hub::HubArgs;
 
 /// The plots that are drawn without `--tag`.
 const PLOTS: usize = 2;
-const NAMED_MAX: usize = 30;
+const JOBS_AT_ONCE: usize = 8;
 const REDRAW: Duration = Duration::from_secs(2);
 const NONE_YET: &str =
     "no curves yet; let the program write TensorBoard's event files or metrics.jsonl into $MUSTER_OUTPUT";
@@ -36,16 +39,16 @@ const NONE_YET: &str =
 /// Arguments of `muster curves`.
 #[derive(Args)]
 pub struct CurvesArgs {
-    /// JOB, job/JOB, jobset/JOB, or NAMESPACE/JOB
-    #[arg(value_name = "JOB")]
-    job: String,
+    /// JOB, job/JOB, jobset/JOB, or NAMESPACE/JOB; JOB:INDEX is one index of a sweep. Several share each plot
+    #[arg(value_name = "JOB", required = true, num_args = 1..=ComparisonQuery::IDS_MAX)]
+    jobs: Vec<String>,
     /// Tag to show, such as train/loss; may be repeated [default: the first two, or all with -o]
     #[arg(short, long, value_name = "NAME")]
     tag: Vec<String>,
-    /// Show this tag, and order a sweep's pods by its last value, such as loss or max:accuracy
+    /// Show this tag, and order the lines by its last value, such as loss or max:accuracy
     #[arg(long, value_name = "METRIC", conflicts_with_all = ["tag", "output"])]
     sort: Option<Ranking>,
-    /// Draw again until the job has ended
+    /// Draw again until all jobs have ended
     #[arg(short, long, conflicts_with = "output")]
     follow: bool,
     /// Print the points instead of plots
@@ -65,6 +68,13 @@ enum Format {
 /// The curves of the chosen tags at one moment.
 struct Reading {
     tags: Vec<String>,
+    /// The tags of all jobs.
+    known: Vec<String>,
+    runs: Vec<RunCurves>,
+}
+
+struct RunCurves {
+    name: RunName,
     curves: JobCurves,
     indexes: Indexes,
     has_ended: bool,
@@ -73,50 +83,89 @@ struct Reading {
 /// Runs `muster curves`.
 pub async fn run(mut args: CurvesArgs) -> anyhow::Result<Exit> {
     let api = args.hub.api()?;
-    let name = JobName::parse(&args.job, &api.namespace);
+    let names: Vec<RunName> =
+        args.jobs.iter().map(|word| RunName::parse(word, &api.namespace)).collect::<Result<_, _>>()?;
     args.tag.extend(args.sort.iter().map(|ranking| ranking.metric.clone()));
     files::require_route(&api, routes::CURVES.path, "curves").await?;
-    let reading =
-        if args.follow { Box::pin(args.follow(&api, &name)).await? } else { args.read(&api, &name).await? };
-    for warning in &reading.curves.warnings {
-        warn(&format!("muster: warning: {}", harmless(warning)));
+    let reading = if args.follow {
+        Box::pin(args.follow(&api, &names)).await?
+    } else {
+        Box::pin(args.read(&api, &names)).await?
+    };
+    for warning in reading.warnings() {
+        warn(&format!("muster: warning: {}", harmless(&warning)));
     }
-    reading
-        .check(&args.tag)
-        .map_err(|reason| Failure::negative(format!("job {} has {reason}", name.name)))?;
+    reading.check(&args.tag).map_err(|reason| match names.as_slice() {
+        [name] => Failure::negative(format!("{name} has {reason}")),
+        _ => Failure::negative(format!("these jobs have {reason}")),
+    })?;
     match args.output {
         None if args.follow => {}
         None => screen::print(&reading.page(args.sort.as_ref()))?,
         Some(Format::Csv) => screen::print_bytes(&reading.csv()?)?,
-        Some(Format::Json) => screen::print(&DataFormat::Json.render(&to_json(&reading.curves))?)?,
-        Some(Format::Yaml) => screen::print(&DataFormat::Yaml.render(&to_json(&reading.curves))?)?,
+        Some(Format::Json) => screen::print(&DataFormat::Json.render(&reading.json())?)?,
+        Some(Format::Yaml) => screen::print(&DataFormat::Yaml.render(&reading.json())?)?,
     }
-    Ok(if reading.curves.unread == 0 { Exit::Done } else { Exit::No })
+    Ok(if reading.runs.iter().all(|run| run.curves.unread == 0) { Exit::Done } else { Exit::No })
+}
+
+impl RunCurves {
+    async fn read_all(api: &Api, names: &[RunName], tags: &[String]) -> Result<Vec<RunCurves>, Failure> {
+        let mut runs = Vec::new();
+        for group in names.chunks(JOBS_AT_ONCE) {
+            runs.extend(try_join_all(group.iter().map(|name| RunCurves::read(api, name, tags))).await?);
+        }
+        Ok(runs)
+    }
+
+    async fn read(api: &Api, name: &RunName, tags: &[String]) -> Result<RunCurves, Failure> {
+        let job = read_job(api, &name.job).await?;
+        let indexes = Indexes::of(&job);
+        let mut curves = series::fetch(api, &name.job, tags).await?;
+        if let Some(wanted) = name.index {
+            // The only pod of a job has no line.
+            curves.pods.retain(|pod| indexes.original(pod.line.parse().unwrap_or(0)) == wanted);
+            if curves.pods.is_empty() && !tags.is_empty() {
+                curves.tags.clear();
+            }
+        }
+        Ok(RunCurves {
+            name: name.clone(),
+            curves,
+            indexes,
+            has_ended: job.is_null() || outcome(&job).is_some(),
+        })
+    }
+
+    fn has_series(&self) -> bool {
+        self.curves.pods.iter().any(|pod| !pod.series.is_empty())
+    }
 }
 
 impl CurvesArgs {
-    async fn read(&self, api: &Api, name: &JobName) -> Result<Reading, Failure> {
-        let job = read_job(api, name).await?;
-        let mut tags = series::fetch(api, name, &[]).await?.tags;
+    async fn read(&self, api: &Api, names: &[RunName]) -> Result<Reading, Failure> {
+        let listing = RunCurves::read_all(api, names, &[]).await?;
+        let mut tags = all_tags(&listing);
         if !self.tag.is_empty() {
             tags = self.tag.iter().flat_map(|word| series::matching(&tags, word)).collect();
         } else if self.output.is_none() {
             tags.truncate(PLOTS);
         }
-        let curves = series::fetch(api, name, &tags).await?;
-        Ok(Reading {
-            tags,
-            curves,
-            indexes: Indexes::of(&job),
-            has_ended: job.is_null() || outcome(&job).is_some(),
-        })
+        let runs = RunCurves::read_all(api, names, &tags).await?;
+        // A job that has ended between the two readings may have new tags, so --follow must look again.
+        let runs = Vec::from_iter(
+            runs.into_iter()
+                .zip(listing)
+                .map(|(run, before)| RunCurves { has_ended: before.has_ended, ..run }),
+        );
+        Ok(Reading { tags, known: all_tags(&runs), runs })
     }
 
-    async fn follow(&self, api: &Api, name: &JobName) -> anyhow::Result<Reading> {
+    async fn follow(&self, api: &Api, names: &[RunName]) -> anyhow::Result<Reading> {
         let clear = if std::io::stdout().is_terminal() { "\x1b[H\x1b[J" } else { "" };
         let mut shown = String::new();
         loop {
-            let reading = self.read(api, name).await;
+            let reading = self.read(api, names).await;
             let page = match &reading {
                 Ok(reading) => reading
                     .check(&self.tag)
@@ -129,7 +178,7 @@ impl CurvesArgs {
                 shown = page;
             }
             match reading {
-                Ok(reading) if reading.has_ended => return Ok(reading),
+                Ok(reading) if reading.runs.iter().all(|run| run.has_ended) => return Ok(reading),
                 _ => tokio::time::sleep(REDRAW).await,
             }
         }
@@ -137,8 +186,36 @@ impl CurvesArgs {
 }
 
 impl Reading {
+    fn warnings(&self) -> Vec<String> {
+        if let [only] = self.runs.as_slice() {
+            return only.curves.warnings.clone();
+        }
+        let mut all = Vec::new();
+        for run in &self.runs {
+            all.extend(run.curves.warnings.iter().map(|warning| format!("{}: {warning}", run.name)));
+            if !run.has_series() && !self.tags.is_empty() {
+                all.push(format!("{} has none of these curves", run.name));
+            }
+        }
+        all
+    }
+
+    fn json(&self) -> serde_json::Value {
+        if let [only] = self.runs.as_slice() {
+            return to_json(&only.curves);
+        }
+        let jobs = self.runs.iter().map(|run| {
+            let job = &run.name.job;
+            ComparedJob {
+                id: format!("{}/{}/{}", job.kind.kind, job.namespace, job.name),
+                curves: run.curves.clone(),
+            }
+        });
+        to_json(&Comparison { jobs: jobs.collect() })
+    }
+
     fn check(&self, wanted: &[String]) -> Result<(), String> {
-        let known = &self.curves.tags;
+        let known = &self.known;
         if known.is_empty() {
             return Err(NONE_YET.to_owned());
         }
@@ -153,24 +230,40 @@ impl Reading {
         let columns = terminal::size().map_or(80, |(columns, _)| usize::from(columns).clamp(40, 140));
         let mut parts = Vec::new();
         for tag in &self.tags {
-            let mut lines = series::lines(&self.curves, tag);
-            if let Some(ranking) = ranking {
-                lines.sort_by(|one, other| ranking.compare(one.last(), other.last()));
+            let mut named = Vec::new();
+            for run in &self.runs {
+                named.extend(series::lines(&run.curves, tag).into_iter().map(|line| (&run.name, line)));
             }
-            let rows: Vec<_> =
-                lines.iter().enumerate().map(|(position, line)| Reading::row(position, line)).collect();
-            let table = grid(&["", "POD", "STEP", "LAST", "MIN", "MAX", "NOTE"], &rows);
+            if let Some(ranking) = ranking {
+                named.sort_by(|one, other| ranking.compare(one.1.last(), other.1.last()));
+            }
+            let table = self.table(&named);
+            let lines = Vec::from_iter(named.into_iter().map(|(_, line)| line));
             parts.push(format!(
                 "{}\n{}{table}",
                 paint.tone(Tone::Strong, &harmless(tag)),
                 plot(&lines, columns)
             ));
         }
-        let others = listed(self.curves.tags.iter().filter(|tag| !self.tags.contains(tag)));
+        let others = listed(self.known.iter().filter(|tag| !self.tags.contains(tag)));
         if !others.is_empty() {
             parts.push(format!("More with --tag: {others}\n"));
         }
         parts.join("\n")
+    }
+
+    fn table(&self, lines: &[(&RunName, Line<'_>)]) -> String {
+        let mut header = vec!["", "POD", "STEP", "LAST", "MIN", "MAX", "NOTE"];
+        let mut rows = Vec::from_iter(
+            lines.iter().enumerate().map(|(position, (_, line))| Reading::row(position, line)),
+        );
+        if self.runs.len() > 1 {
+            header.insert(1, "JOB");
+            for (row, (name, _)) in rows.iter_mut().zip(lines) {
+                row.insert(1, name.job.name.clone());
+            }
+        }
+        grid(&header, &rows)
     }
 
     fn row(position: usize, line: &Line<'_>) -> Vec<String> {
@@ -197,22 +290,21 @@ impl Reading {
     fn csv(&self) -> anyhow::Result<Vec<u8>> {
         let text = |text: &str| if text.is_empty() { String::new() } else { as_text(harmless(text)) };
         let mut sheet = csv::Writer::from_writer(Vec::new());
+        let has_several = self.runs.len() > 1;
+        if has_several {
+            sheet.write_field("job")?;
+        }
         sheet.write_record(["index", "pod", "folder", "tag", "step", "value"])?;
         let mut is_thinned = false;
-        for pod in &self.curves.pods {
+        for (run, pod) in self.runs.iter().flat_map(|run| run.curves.pods.iter().map(move |pod| (run, pod))) {
             let index =
-                pod.line.parse().map(|index| self.indexes.original(index).to_string()).unwrap_or_default();
+                pod.line.parse().map(|index| run.indexes.original(index).to_string()).unwrap_or_default();
             for series in &pod.series {
                 is_thinned |= series.count > series.steps.len() as u64;
+                let mut names = Vec::from_iter(has_several.then(|| text(&run.name.job.name)));
+                names.extend([index.clone(), text(&pod.pod), text(&series.folder), text(&series.tag)]);
                 for (step, value) in series.points() {
-                    sheet.serialize((
-                        &index,
-                        text(&pod.pod),
-                        text(&series.folder),
-                        text(&series.tag),
-                        step,
-                        value.unwrap_or(f64::NAN),
-                    ))?;
+                    sheet.serialize((&names, step, value.unwrap_or(f64::NAN)))?;
                 }
             }
         }
@@ -225,10 +317,7 @@ impl Reading {
     }
 }
 
-fn listed<'a>(tags: impl Iterator<Item = &'a String>) -> String {
-    let mut names: Vec<String> = tags.take(NAMED_MAX + 1).map(|tag| harmless(tag)).collect();
-    if let Some(last) = names.get_mut(NAMED_MAX) {
-        "...".clone_into(last);
-    }
-    names.join(", ")
+fn all_tags(runs: &[RunCurves]) -> Vec<String> {
+    let mut seen = BTreeSet::new();
+    runs.iter().flat_map(|run| &run.curves.tags).filter(|tag| seen.insert(*tag)).cloned().collect()
 }

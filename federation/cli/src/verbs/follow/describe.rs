@@ -2,12 +2,13 @@
 
 use clap::Args;
 use http::{Method, StatusCode};
+use muster_api::routes;
 use muster_api::url::{escape, with_query};
 use serde_json::Value;
 
 use crate::client::Api;
 use crate::exit::{Exit, Failure};
-use crate::verbs::input::pick::Pick;
+use crate::verbs::input::pick::{Pick, WORK};
 use crate::verbs::print::grid::{Widths, grid, pairs};
 use crate::verbs::print::output;
 use crate::verbs::print::screen::{self, harmless};
@@ -40,6 +41,7 @@ pub async fn run(args: DescribeArgs) -> anyhow::Result<Exit> {
         let object = reply.json()?;
         let gap = if i > 0 { "\n\n" } else { "" };
         screen::print(&format!("{gap}{}", story(&object)?))?;
+        screen::print(&provenance(&api, &pick.kind.kind, name).await?)?;
         if pick.kind.kind == "Job" {
             screen::print(&pods(&api, &object).await?)?;
         }
@@ -112,6 +114,18 @@ fn condition_table(conditions: &[Value]) -> String {
     };
     let rows: Vec<_> = conditions.iter().map(row).collect();
     format!("Conditions:\n{}", indent(&grid(&["TYPE", "STATUS", "SINCE", "REASON", "MESSAGE"], &rows)))
+}
+
+/// Where a job came from. Other kinds, a job's pods and older hubs have no such answer.
+async fn provenance(api: &Api, kind: &str, name: &str) -> Result<String, Failure> {
+    let Some(work) = WORK.iter().find(|work| work.kind == kind) else { return Ok(String::new()) };
+    let response =
+        api.call(&routes::PROVENANCE).name(&api.namespace).name(name).query(work.query()).send().await?;
+    if [StatusCode::NOT_FOUND, StatusCode::FORBIDDEN].contains(&response.reply.status) {
+        return Ok(String::new());
+    }
+    let rows = super::provenance::rows(&response.answer()?.into_typed());
+    Ok(format!("Provenance:\n{}", indent(&pairs(&rows))))
 }
 
 /// The job's pods, by uid: an earlier job of the same name may have left some.

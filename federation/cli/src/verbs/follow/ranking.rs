@@ -21,7 +21,7 @@ pub type Metrics = BTreeMap<u32, Map<String, Value>>;
 #[derive(Clone, Debug)]
 pub struct Ranking {
     pub metric: String,
-    is_largest_first: bool,
+    pub is_largest_first: bool,
 }
 
 impl FromStr for Ranking {

@@ -11,7 +11,9 @@ use super::tracked_job::POLL;
 use crate::client::Api;
 use crate::exit::Failure;
 use crate::verbs::input::pick::JobName;
+use crate::verbs::print::screen::harmless;
 
+const NAMED_MAX: usize = 30;
 /// The longest wait in which the hub finishes no further pod.
 const PATIENCE: Duration = Duration::from_secs(300);
 
@@ -75,6 +77,15 @@ pub fn matching(tags: &[String], word: &str) -> Vec<String> {
         return vec![word.to_owned()];
     }
     tags.iter().filter(|tag| tag.ends_with(&format!("/{word}"))).cloned().collect()
+}
+
+/// Names some tags for a message.
+pub fn listed<'a>(tags: impl Iterator<Item = &'a String>) -> String {
+    let mut names: Vec<String> = tags.take(NAMED_MAX + 1).map(|tag| harmless(tag)).collect();
+    if let Some(last) = names.get_mut(NAMED_MAX) {
+        "...".clone_into(last);
+    }
+    names.join(", ")
 }
 
 /// Returns the lines of a tag, in the order of their slots.

@@ -5,4 +5,5 @@ pub mod documents;
 pub mod folder;
 pub mod object_size;
 pub mod pick;
+pub mod run_name;
 pub mod unused_flags;

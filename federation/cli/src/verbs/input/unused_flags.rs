@@ -6,6 +6,7 @@ use clap::parser::ValueSource;
 
 use super::pick::JobName;
 use crate::verbs::data::servers::Server;
+use crate::verbs::jobs::pipeline_steps;
 
 /// Commands, with all their subcommands, whose subject has no namespace.
 const FLEET_WIDE: [&str; 21] = [
@@ -82,9 +83,15 @@ fn namespace_reason(given: &Given<'_>) -> Option<&'static str> {
     if given.command == "why" && given.values("job").any(|word| Server::parse(word).is_some()) {
         return None;
     }
-    let mut jobs = given.values("job").chain(given.values("jobs"));
-    let names_another = jobs.any(|job| JobName::parse(job, namespace).namespace != namespace);
-    names_another.then_some("NAMESPACE/JOB names another namespace")
+    // The flag has an effect as long as one of several jobs uses it.
+    let mut jobs = given.values("job").chain(given.values("jobs")).peekable();
+    let is_unused = jobs.peek().is_some() && jobs.all(|job| names_another(job, namespace));
+    is_unused.then_some("NAMESPACE/JOB names another namespace")
+}
+
+fn names_another(job: &str, namespace: &str) -> bool {
+    let is_pipeline = matches!(pipeline_steps::run_name(job, None), Ok(Some(_)));
+    !is_pipeline && JobName::parse(job, namespace).namespace != namespace
 }
 
 impl<'a> Given<'a> {
@@ -127,6 +134,9 @@ mod tests {
             "muster cluster drain a -n team",
             "muster cancel a -n team",
             "muster cancel other/a -n team",
+            "muster cancel other/a b -n team",
+            "muster outputs pipelinerun/a -n team",
+            "muster wait pr/a -n team",
             "muster why job/a -n team",
             "muster why isvc/a -n team",
             "muster declare-lost cluster/a -n team",
@@ -146,6 +156,9 @@ mod tests {
             muster cluster drain a -n team => muster: --namespace has no effect: this command concerns all namespaces
             muster cancel a -n team =>
             muster cancel other/a -n team => muster: --namespace has no effect: NAMESPACE/JOB names another namespace
+            muster cancel other/a b -n team =>
+            muster outputs pipelinerun/a -n team =>
+            muster wait pr/a -n team =>
             muster why job/a -n team =>
             muster why isvc/a -n team =>
             muster declare-lost cluster/a -n team => muster: --namespace has no effect: this command concerns all namespaces
@@ -190,6 +203,9 @@ mod tests {
             pipeline list
             pipeline stop
             retry
+            rerun
+            debug
+            history
             outputs
             new
             wait

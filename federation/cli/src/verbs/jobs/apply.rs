@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, ValueEnum};
 use http::{Method, StatusCode};
 use muster_api::batch::BatchedRequest;
+use muster_api::provenance::GitState;
 use serde_json::Value;
 
 use super::workdir;
@@ -13,6 +14,7 @@ use crate::exit::{Exit, Failure};
 use crate::verbs::configuration::classes::{self, kind_of};
 use crate::verbs::configuration::prune::Prune;
 use crate::verbs::configuration::write::{missing_namespace, with_options};
+use crate::verbs::input::pick::for_reader;
 use crate::verbs::input::{documents, folder};
 use crate::verbs::print::output::{self, DataFormat};
 use crate::verbs::print::screen;
@@ -226,6 +228,8 @@ struct Target {
     path: String,
     collection: String,
     dry_run: bool,
+    /// The commit of its working folder. It is no part of the last applied configuration.
+    git: Option<GitState>,
 }
 
 impl Target {
@@ -256,11 +260,12 @@ impl Target {
         Api::check_path(&path)?;
         let mut object = merge::placed(object, kind.namespaced.then_some(namespace));
         workdir::check_hub(api, &object).await?;
-        match dry_run {
+        let git = match dry_run {
             DryRun::None => workdir::send(api, &mut object, folder, &workdir::Names::default()).await?,
-            DryRun::Server => workdir::hash(&mut object, folder).await?,
-        }
+            DryRun::Server => workdir::hash(&mut object, folder).await.map(|()| None)?,
+        };
         Ok(Target {
+            git,
             name: output::full_name(kind, &object),
             object,
             path,
@@ -298,7 +303,15 @@ impl Target {
     }
 
     fn write(&self, method: &Method, path: &str, body: &Value) -> BatchedRequest {
-        batch::request(method, with_options(path, self.dry_run), Some(body))
+        let mut body = body.clone();
+        if self.git.is_some() || method == Method::PATCH {
+            workdir::record_git(
+                &mut body,
+                self.object["kind"].as_str().unwrap_or_default(),
+                self.git.as_ref(),
+            );
+        }
+        batch::request(method, with_options(path, self.dry_run), Some(&body))
     }
 }
 
@@ -315,8 +328,8 @@ fn report(applied: Applied, args: &ApplyArgs, objects: &mut Vec<Value>) -> Resul
         return Err(reply.failure());
     }
     Ok(match args.output {
-        None if args.dry_run == DryRun::Server => format!("{name} {verb} (dry run)\n"),
-        None => format!("{name} {verb}\n"),
+        None if args.dry_run == DryRun::Server => format!("{} {verb} (dry run)\n", for_reader(&name)),
+        None => format!("{} {verb}\n", for_reader(&name)),
         Some(Output::Name) => format!("{name}\n"),
         Some(Output::Json | Output::Yaml) => {
             objects.push(reply.json()?);

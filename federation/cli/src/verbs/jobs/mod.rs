@@ -4,6 +4,7 @@ pub mod apply;
 pub mod cancel;
 pub mod delete;
 pub mod deletion_wait;
+mod git;
 pub mod new;
 pub mod notebook;
 pub mod pipeline;

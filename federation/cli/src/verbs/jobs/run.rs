@@ -2,6 +2,7 @@
 
 mod after;
 mod checkpoints;
+pub mod debug;
 mod env_file;
 mod gang;
 pub mod gpus;
@@ -14,7 +15,9 @@ pub mod metrics;
 pub mod options;
 pub mod outputs;
 mod relay;
+mod repeat;
 pub mod report;
+pub mod rerun;
 pub mod retry;
 pub mod sbatch;
 pub mod secrets;
@@ -111,11 +114,7 @@ struct Delivery {
 
 /// Submits the job and follows it.
 pub async fn run(mut args: RunArgs) -> anyhow::Result<Exit> {
-    args.take_format()?;
-    if args.detach && args.output.is_some() {
-        let reason = "--output waits for the job, and --detach does not; fetch later with `muster outputs`";
-        return Err(Failure::usage(reason).into());
-    }
+    args.check_delivery()?;
     if let Some(warning) = args.job.local_file_warning(Path::new(".")) {
         warn(&format!("muster: warning: {}", harmless(&warning)));
     }
@@ -123,7 +122,7 @@ pub async fn run(mut args: RunArgs) -> anyhow::Result<Exit> {
         warn(&format!("muster: warning: {warning}"));
     }
     if args.dry_run {
-        return args.print_manifest();
+        return args.print_manifest(args.submission(&HubFacts::default())?);
     }
     if args.plan {
         let planned = Box::pin(args.show_plan()).await;
@@ -131,21 +130,36 @@ pub async fn run(mut args: RunArgs) -> anyhow::Result<Exit> {
     }
     // Standard output belongs to an interactive command.
     let reporter = Reporter::start(if args.job.stdin { None } else { args.format });
-    let mut job = reporter.or_refuse(Box::pin(args.submit()).await)?;
-    let delivery = Delivery { folder: args.output, sort: args.sort, reporter };
-    if args.detach {
-        reporter.announce(&job)?;
-        return args.batch.map_or_else(|| detach(&job), |batch| batch.announce(&job.name.name));
-    }
-    let Some(session) = args.job.session() else { return Box::pin(attend(job, &delivery)).await };
-    let exit = Box::pin(session.hold(&mut job)).await?;
-    if job.has_ended() {
-        deliver(&job, &delivery, &BTreeMap::new()).await?;
-    }
-    Ok(exit)
+    let job = reporter.or_refuse(Box::pin(args.submit()).await)?;
+    Box::pin(args.accompany(job, reporter)).await
 }
 
 impl RunArgs {
+    /// Follows the new job, or leaves it alone, as the flags ask.
+    async fn accompany(self, mut job: TrackedJob, reporter: Reporter) -> anyhow::Result<Exit> {
+        let delivery = Delivery { folder: self.output, sort: self.sort, reporter };
+        if self.detach {
+            reporter.announce(&job)?;
+            return self.batch.map_or_else(|| detach(&job), |batch| batch.announce(&job.name.name));
+        }
+        let Some(session) = self.job.session() else { return Box::pin(attend(job, &delivery)).await };
+        let exit = Box::pin(session.hold(&mut job)).await?;
+        if job.has_ended() {
+            deliver(&job, &delivery, &BTreeMap::new()).await?;
+        }
+        Ok(exit)
+    }
+
+    fn check_delivery(&mut self) -> Result<(), Failure> {
+        self.take_format()?;
+        if self.detach && self.output.is_some() {
+            let reason =
+                "--output waits for the job, and --detach does not; fetch later with `muster outputs`";
+            return Err(Failure::usage(reason));
+        }
+        Ok(())
+    }
+
     /// `--output` also takes the format of a dry run, which scripts rely on.
     fn take_format(&mut self) -> Result<(), Failure> {
         let Some(word) = self.output.as_deref().and_then(Path::to_str) else { return Ok(()) };
@@ -166,7 +180,11 @@ impl RunArgs {
     }
 
     async fn submit(&self) -> anyhow::Result<TrackedJob> {
-        let (api, mut submission) = self.consult_hub().await?;
+        let (api, submission) = self.consult_hub().await?;
+        Box::pin(self.create(api, submission)).await
+    }
+
+    async fn create(&self, api: Api, mut submission: Submission) -> anyhow::Result<TrackedJob> {
         self.job.send_files(&api, &mut submission.manifest).await?;
         prepare_folder(self.output.as_deref())?;
         if self.replace {
@@ -191,8 +209,8 @@ impl RunArgs {
         Ok((api, submission))
     }
 
-    fn print_manifest(&self) -> anyhow::Result<Exit> {
-        let Submission { manifest, secret, .. } = self.submission(&HubFacts::default())?;
+    fn print_manifest(&self, submission: Submission) -> anyhow::Result<Exit> {
+        let Submission { manifest, secret, .. } = submission;
         screen::print(&self.format.unwrap_or(DataFormat::Yaml).render(&manifest)?)?;
         if let Some(secret) = secret {
             warn(&format!(
@@ -305,7 +323,10 @@ async fn deliver(
     delivery: &Delivery,
     exit_codes: &BTreeMap<Option<u32>, i64>,
 ) -> anyhow::Result<()> {
-    let outputs = Outputs::ask(&job.api, &job.name, &job.object).await;
+    let outputs = match delivery.folder {
+        Some(_) => Outputs::ask_with_inherited(&job.api, &job.name, &job.object).await,
+        None => Outputs::ask(&job.api, &job.name, &job.object).await,
+    };
     if let Some(pods) = table_rows(&job.object)
         && !delivery.reporter.is_wanted()
     {
@@ -357,7 +378,7 @@ async fn deliver(
     // An older hub sets no condition. Its warning may be about a pod that was replaced.
     let stored = outputs.items.iter().filter(|item| item.exit_code == Some(0)).count() as u64;
     if has_lost_outputs && stored < job.object["status"]["succeeded"].as_u64().unwrap_or(0) {
-        let reason = format!("job {} has ended, but not all of its outputs were stored", job.name.name);
+        let reason = format!("{} has ended, but not all of its outputs were stored", job.name);
         return Err(Failure::negative(reason).into());
     }
     Ok(())
@@ -380,9 +401,9 @@ fn exit_codes(list: &Value) -> BTreeMap<Option<u32>, i64> {
 
 /// Asks whether to stop the job. Without a terminal it keeps running.
 async fn leave(job: &TrackedJob) -> anyhow::Result<()> {
-    let question = format!("\nStop job {}?", job.name.name);
+    let question = format!("\nStop {}?", job.name);
     if tokio::task::spawn_blocking(move || ask::sure(&question, false)).await?.is_err() {
-        warn(&format!("job {} keeps running; {}", job.name.name, how_to_return(&job.name)));
+        warn(&format!("{} keeps running; {}", job.name, how_to_return(&job.name)));
         return Ok(());
     }
     Ok(cancel(job).await?)
@@ -396,10 +417,8 @@ async fn cancel(job: &TrackedJob) -> Result<(), Failure> {
 }
 
 fn how_to_return(job: &JobName) -> String {
-    let JobName { namespace, name, .. } = job;
-    format!(
-        "`muster wait {namespace}/{name}` shows its progress, `muster cancel {namespace}/{name}` stops it"
-    )
+    let job = job.arguments();
+    format!("`muster wait {job}` shows its progress, `muster cancel {job}` stops it")
 }
 
 fn how_to_fetch(job: &JobName) -> String {

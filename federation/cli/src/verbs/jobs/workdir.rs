@@ -6,11 +6,12 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use indicatif::HumanBytes;
 use muster_api::files::UploadRequest;
+use muster_api::provenance::GitState;
 use muster_api::routes;
 use muster_files::{Error, Pack, Progress, Rules, Scan, WritePacks};
 use muster_model::{ContentDigest, annotation};
 use parking_lot::Mutex;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::client::Api;
 use crate::exit::Failure;
@@ -59,7 +60,14 @@ pub async fn check_hub(api: &Api, object: &Value) -> Result<(), Failure> {
 }
 
 /// Sends the object's working folder to its namespace, if it names one by a path. That path starts at `base`.
-pub async fn send(api: &Api, object: &mut Value, base: &Path, names: &Names<'_>) -> Result<(), Failure> {
+///
+/// Returns the folder's git commit, for [`record_git`].
+pub async fn send(
+    api: &Api,
+    object: &mut Value,
+    base: &Path,
+    names: &Names<'_>,
+) -> Result<Option<GitState>, Failure> {
     let mut api = api.clone();
     if let Some(namespace) = object["metadata"]["namespace"].as_str() {
         namespace.clone_into(&mut api.namespace);
@@ -67,7 +75,7 @@ pub async fn send(api: &Api, object: &mut Value, base: &Path, names: &Names<'_>)
     if !names.attached.is_empty() && local_path(object).is_none() {
         return Err(Failure::usage("--attach: a stored working folder cannot change; give --workdir a path"));
     }
-    let Some(annotation) = local_path(object) else { return Ok(()) };
+    let Some(annotation) = local_path(object) else { return Ok(None) };
     let folder = folder_of(annotation, base);
     let mut scan = scan(&folder, names.attached).map_err(|failure| about(failure, &folder))?;
     for file in names.secret {
@@ -79,9 +87,21 @@ pub async fn send(api: &Api, object: &mut Value, base: &Path, names: &Names<'_>)
             harmless(file)
         ));
     }
+    let git = super::git::state(&folder, &scan);
     let digest = Box::pin(upload(&api, scan, &folder)).await.map_err(|failure| about(failure, &folder))?;
     *annotation = digest.into();
-    Ok(())
+    Ok(git)
+}
+
+/// Writes the commit beside the working folder in an object or a patch of this kind. Without a commit, a patch removes it.
+///
+/// A patch that keeps the folder keeps its commit too, so applying the same files from a later commit changes nothing.
+pub fn record_git(write: &mut Value, kind: &str, git: Option<&GitState>) {
+    let annotations =
+        annotations_pointer(&json!({"kind": kind})).and_then(|pointer| write.pointer_mut(pointer));
+    let Some(annotations) = annotations.filter(|all| all.get(annotation::WORKDIR).is_some()) else { return };
+    annotations[annotation::GIT_COMMIT] = json!(git.map(|git| &git.commit));
+    annotations[annotation::GIT_DIRTY] = json!(git.map(|git| git.is_dirty.to_string()));
 }
 
 /// Like [`send`], but only computes the digest.
@@ -231,8 +251,6 @@ fn left_out(mut names: Vec<String>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     fn job(kind: &str, workdir: &str) -> Value {

@@ -41,6 +41,16 @@ pub fn next_name(name: &str) -> String {
 /// # Errors
 /// The reason why it cannot be retried, and the next step.
 pub fn manifest(job: &Value, name: &str) -> Result<Value, String> {
+    let mut new = copy(job, name);
+    new["metadata"]["annotations"][annotation::RETRY_OF] = job["metadata"]["name"].clone();
+    if has_independent_indexes(job) {
+        narrow(&mut new, &unfinished(job)?)?;
+    }
+    Ok(new)
+}
+
+/// Returns a stored Job as a manifest with another name.
+pub fn copy(job: &Value, name: &str) -> Value {
     let metadata = &job["metadata"];
     let mut new = json!({"apiVersion": "batch/v1", "kind": "Job", "spec": job["spec"], "metadata": {
         "name": name, "labels": metadata["labels"], "annotations": metadata["annotations"],
@@ -52,11 +62,7 @@ pub fn manifest(job: &Value, name: &str) -> Result<Value, String> {
     if let Some(metadata) = new["metadata"].as_object_mut() {
         metadata.retain(|_, value| !value.is_null());
     }
-    new["metadata"]["annotations"][annotation::RETRY_OF] = metadata["name"].clone();
-    if has_independent_indexes(job) {
-        narrow(&mut new, &unfinished(job)?)?;
-    }
-    Ok(new)
+    new
 }
 
 /// Removes a deadline that has passed, because such a job would wait for ever. Returns whether there was one.
@@ -109,7 +115,10 @@ fn unfinished(job: &Value) -> Result<IndexSet, String> {
 }
 
 /// Makes the Job run only these indexes.
-fn narrow(job: &mut Value, indexes: &IndexSet) -> Result<(), String> {
+///
+/// # Errors
+/// The reason why its pods cannot get other indexes.
+pub fn narrow(job: &mut Value, indexes: &IndexSet) -> Result<(), String> {
     let ranges = indexes.to_string();
     if indexes.is_empty() {
         return Err("all its indexes have completed, so there is nothing to retry".to_owned());

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 /// Labels for a new Job. The hub checks their syntax.
 #[derive(Args)]
 pub struct LabelArgs {
-    /// Label of the Job, by which `muster get jobs -l` finds it; may be repeated
+    /// Label of the Job, by which `muster history -l` finds it; may be repeated
     #[arg(long, value_name = "NAME=VALUE", value_parser = super::manifest::variable)]
     label: Vec<(String, String)>,
 }

@@ -31,29 +31,29 @@ pub(super) const OWN_CODE: &str = "# muster";
 pub struct JobArgs {
     /// Name of the Job [default: run-RANDOM]
     #[arg(long)]
-    name: Option<String>,
+    pub(super) name: Option<String>,
     #[command(flatten)]
     pub pod: PodArgs,
     /// Add this folder to the working folder as .muster/NAME, whatever ignore files say; may be repeated
     #[arg(long, value_name = "DIR", requires = "workdir", help_heading = FILES)]
     pub attach: Vec<PathBuf>,
     #[command(flatten)]
-    after: AfterArgs,
+    pub(super) after: AfterArgs,
     /// Run a gang of N pods, with the variables of torchrun; 4..8 takes as many as fit at each start
     #[arg(long, value_name = "N", conflicts_with = "many", value_parser = gang::parse_sizes, help_heading = PODS)]
-    nodes: Option<GangSizes>,
+    pub(super) nodes: Option<GangSizes>,
     /// Run N independent pods, with JOB_COMPLETION_INDEX from 0 to N-1
     #[arg(long, value_name = "N", value_parser = array_size, help_heading = PODS)]
-    array: Option<u32>,
+    pub(super) array: Option<u32>,
     /// Run one pod per combination of values, such as lr=0.1,0.01 or seed=1..5, with each in $NAME and {NAME}; may be repeated
     #[arg(long, value_name = "NAME=VALUES", value_parser = Axis::parse, help_heading = PODS)]
-    sweep: Vec<Axis>,
+    pub(super) sweep: Vec<Axis>,
     /// Run at most N pods at once [default: as many as fit]
     #[arg(long, value_name = "N", requires = "many", value_parser = value_parser!(u32).range(1..), help_heading = PODS)]
-    parallelism: Option<u32>,
+    pub(super) parallelism: Option<u32>,
     /// Retry each failed pod, or a whole gang, up to N times
     #[arg(long, value_name = "N", default_value_t = 0, help_heading = PODS)]
-    retries: u16,
+    pub(super) retries: u16,
     /// Retry only after this exit code, and fail at once after any other; may be repeated
     #[arg(long, value_name = "CODE", requires = "retries", value_parser = value_parser!(u8).range(1..), help_heading = PODS)]
     retry_on: Vec<u8>,
@@ -68,10 +68,10 @@ pub struct JobArgs {
     tty: bool,
     /// Give COMMAND to the image's entrypoint as its arguments
     #[arg(long, requires = "image", conflicts_with = "stdin")]
-    args: bool,
+    pub(super) args: bool,
     /// The program and its arguments, passed on unchanged except for a sweep's {NAME} [default: those of the image]
     #[arg(value_name = "COMMAND", required_unless_present_any = ["stdin", "image"], trailing_var_arg = true)]
-    command: Vec<String>,
+    pub(super) command: Vec<String>,
 }
 
 /// Flags that describe each pod and its place. `muster notebook` has them too.
@@ -112,7 +112,7 @@ pub struct PodArgs {
     model: Vec<String>,
     /// Environment variable; may be repeated
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = variable, help_heading = VARIABLES)]
-    env: Vec<(String, String)>,
+    pub(super) env: Vec<(String, String)>,
     #[command(flatten)]
     pub secrets: super::secrets::SecretArgs,
     #[command(flatten)]
@@ -277,7 +277,7 @@ impl JobArgs {
         ))
     }
 
-    fn launcher(&self) -> Result<Vec<String>, Failure> {
+    pub(super) fn launcher(&self) -> Result<Vec<String>, Failure> {
         sweep::launcher(&self.sweep, self.fillable_words()).map_err(Failure::usage)
     }
 

@@ -44,7 +44,7 @@ pub struct OptionArgs {
     fence_after: Option<Duration>,
     /// Bucket or shared folder for `muster checkpoint` [default: the namespace's muster.sh/checkpoint-path]
     #[arg(long, value_name = "URL", requires = "checkpoint_every", help_heading = CHECKPOINTS)]
-    checkpoint_path: Option<String>,
+    pub(super) checkpoint_path: Option<String>,
     #[command(flatten)]
     pub checkpoints: super::checkpoints::CheckpointArgs,
 }

@@ -1,9 +1,11 @@
 //! The stored outputs of a job's pods, and the files kept beside them.
 
 mod checkpoint;
+mod code;
 pub mod command;
 mod fetch;
 mod follow;
+mod inherited;
 mod kept;
 mod mirror;
 mod one_file;
@@ -70,12 +72,18 @@ fn is_folder_name(slot: &str) -> bool {
 impl Outputs {
     /// Lists the outputs. `job` is null if it was deleted.
     pub async fn ask(api: &Api, name: &JobName, job: &Value) -> Result<Outputs, Failure> {
-        let OutputList { mut items, mut earlier, extras, checkpoints } = list(api, name).await?;
+        Ok(Outputs::new(api, name, job, list(api, name).await?, Indexes::of(job)))
+    }
+
+    fn new(api: &Api, name: &JobName, job: &Value, list: OutputList, indexes: Indexes) -> Outputs {
+        let OutputList { mut items, mut earlier, extras, checkpoints, .. } = list;
         // The job may have been replaced since it was read. An older hub has the uid only in the tree's name.
         if let Some(uid) = job["metadata"]["uid"].as_str() {
             items.retain(|item| item.job_uid == uid || item.tree.name.contains(uid));
         }
-        items.sort_by_cached_key(|item| (index_of(item), item.slot.clone()));
+        items.sort_by_cached_key(|item| {
+            (index_of(item).map(|index| indexes.original(index)), item.slot.clone())
+        });
         let stops_own_pods =
             !["Job", "Pod"].contains(&name.kind.kind) && outcome(job) == Some(Outcome::Complete);
         let is_single = has_one_pod(name, job)
@@ -84,15 +92,15 @@ impl Outputs {
         if is_single {
             earlier.splice(..0, split_off_replaced(&mut items));
         }
-        Ok(Outputs {
+        Outputs {
             client: files::client(api),
             kept: Kept::new(extras, checkpoints, &items, job["metadata"]["uid"].as_str(), is_single),
             items,
             earlier,
-            indexes: Indexes::of(job),
+            indexes,
             is_single,
             stops_own_pods,
-        })
+        }
     }
 
     /// Returns the newest outputs and the earlier ones.

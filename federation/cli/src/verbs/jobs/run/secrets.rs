@@ -104,6 +104,10 @@ impl SecretArgs {
 }
 
 impl OwnSecret {
+    pub fn has(&self, variable: &str) -> bool {
+        self.values.contains_key(variable)
+    }
+
     /// Stores the Secret before its job, so that no pod waits for it.
     pub async fn store(&self, api: &Api) -> Result<(), Failure> {
         let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": self.name}, "stringData": self.values});

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures::{SinkExt, StreamExt};
 use muster_model::{setup_words, variable};
+use muster_pod::Template;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_tungstenite::tungstenite::{Bytes, Message};
 
@@ -64,22 +65,22 @@ impl Session {
         if !job.has_ended()
             && let Err(failure) = super::cancel(job).await
         {
-            warn(&format!("muster: job {} was not deleted, but ends by itself: {failure}", job.name.name));
+            warn(&format!("muster: {} was not deleted, but ends by itself: {failure}", job.name));
         }
         result
     }
 
     async fn run(&self, job: &mut TrackedJob) -> Result<u8, Failure> {
         let pod = wait_for_pod(job).await?;
+        let program = Template::new(&job.object["spec"]["template"]).program();
+        let container = program.name().map(str::to_owned);
+        let words = self.words(program.working_dir());
         let input = Connected { stdin: true, tty: false };
-        let mut keeper =
-            exec::connect(&job.api, &pod, "attach", Some(CONTAINER.to_owned()), input, &[]).await?;
+        let mut keeper = exec::connect(&job.api, &pod, "attach", container.clone(), input, &[]).await?;
         // The first line tells the keeper that a client has come.
         keeper.send(Message::Binary(Bytes::from_static(LINE))).await.map_err(|_| lost())?;
         let connected = Connected { stdin: true, tty: self.tty };
-        let socket =
-            exec::connect(&job.api, &pod, "exec", Some(CONTAINER.to_owned()), connected, &self.words())
-                .await?;
+        let socket = exec::connect(&job.api, &pod, "exec", container, connected, &words).await?;
         let raw = self.tty.then(RawTerminal::enter).transpose()?;
         let code = tokio::select! {
             code = conversation::hold(socket, connected) => code,
@@ -95,9 +96,13 @@ impl Session {
         Ok(code)
     }
 
-    fn words(&self) -> Vec<String> {
-        let enter = format!(r#"cd "${{{}:-.}}" && exec "$@""#, variable::WORKDIR);
-        let mut words = vec!["/bin/sh".to_owned(), "-c".to_owned(), enter, "sh".to_owned()];
+    fn words(&self, working_dir: Option<&str>) -> Vec<String> {
+        let mut words = Vec::new();
+        // Commands start in a container's `workingDir` by themselves.
+        if working_dir.is_none() {
+            let enter = format!(r#"cd "${{{}:-.}}" && exec "$@""#, variable::WORKDIR);
+            words.extend(["/bin/sh", "-c", &enter, "sh"].map(str::to_owned));
+        }
         words.extend(self.setup.as_deref().map(setup_words).unwrap_or_default());
         if self.command.is_empty() {
             words.extend(SHELL.map(str::to_owned));

@@ -18,7 +18,7 @@ fn run(shell: &str, script: &str) -> (i32, String) {
     symlink(installed(shell).unwrap(), image.path().join(own_name)).unwrap();
     symlink(installed("cat").unwrap(), image.path().join("cat")).unwrap();
     let command = ["/bin/sh", "-c", r#"echo "ran $A$0""#, "'$x'"].map(str::to_owned).into();
-    let mut words = Session { command, setup: Some(script.to_owned()), tty: false }.words();
+    let mut words = Session { command, setup: Some(script.to_owned()), tty: false }.words(None);
     if shell != "bash" {
         let own = image.path().join("sh");
         words = words.iter().map(|word| word.replace("/bin/sh", own.to_str().unwrap())).collect();

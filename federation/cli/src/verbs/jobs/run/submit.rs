@@ -50,7 +50,11 @@ impl JobArgs {
             secret: &self.pod.secrets.env_file,
             attached: &self.attach,
         };
-        workdir::send(api, manifest, Path::new(""), &names).await
+        let git = workdir::send(api, manifest, Path::new(""), &names).await?;
+        if git.is_some() {
+            workdir::record_git(manifest, "Job", git.as_ref());
+        }
+        Ok(())
     }
 }
 
@@ -61,7 +65,7 @@ impl Submission {
         if let Some(secret) = &self.secret {
             secret.store(&api).await?;
         }
-        let about = |failure: Failure| failure.about(&format!("job {}", name.name));
+        let about = |failure: Failure| failure.about(&name.to_string());
         let mut reply =
             api.request(Method::POST, &name.collection_path(), Some(&self.manifest)).await.map_err(about)?;
         // After any other failure the job may exist.
@@ -71,6 +75,7 @@ impl Submission {
             secret.withdraw(&api).await;
         }
         if reply.status == StatusCode::CONFLICT {
+            // The Python package recognizes the start of this message.
             return Err(Failure::negative(format!(
                 "--name: job {} already exists; choose another name, or delete that job, as `muster run --replace` does",
                 name.name

@@ -25,7 +25,7 @@ pub fn unfilled<'a>(axes: &'a [Axis], argument: &str) -> Option<&'a Axis> {
 }
 
 /// Returns shell code that replaces the arguments that have placeholders. It is empty if none has.
-pub(super) fn script(axes: &[Axis], arguments: &[String]) -> String {
+pub fn script(axes: &[Axis], arguments: &[String]) -> String {
     let mut arms = String::new();
     for argument in arguments {
         if let Some(filled) = filled(axes, argument) {

@@ -9,7 +9,7 @@ use muster_model::{IndexSet, annotation};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::{Outputs, checkpoint, follow, keeps_files, read_job, selection};
+use super::{Outputs, checkpoint, code, follow, keeps_files, read_job, selection};
 use crate::client::{Api, Target};
 use crate::exit::{Exit, Failure};
 use crate::verbs::data::files;
@@ -52,6 +52,9 @@ pub struct OutputsArgs {
     /// Fetch the last checkpoint of --checkpoint-dir instead, also while the job runs
     #[arg(long, conflicts_with_all = ["list", "output", "earlier", "remove"])]
     checkpoint: bool,
+    /// Fetch the working folder as the job got it instead, into JOB-code or an empty --to; JOB may be its digest
+    #[arg(long, conflicts_with_all = ["list", "output", "earlier", "remove", "checkpoint", "follow", "index", "file"])]
+    code: bool,
     /// List the outputs instead of fetching them
     #[arg(long, conflicts_with_all = ["to", "remove"])]
     list: bool,
@@ -77,10 +80,11 @@ pub async fn run(mut args: OutputsArgs) -> anyhow::Result<Exit> {
         return of_job(args).await;
     };
     let api = args.hub.api()?;
-    let only_fetches = !(args.follow || args.remove || args.earlier || args.checkpoint || args.list)
-        && args.output.is_none()
-        && args.index.is_none()
-        && args.file.is_none();
+    let only_fetches =
+        !(args.follow || args.remove || args.earlier || args.checkpoint || args.code || args.list)
+            && args.output.is_none()
+            && args.index.is_none()
+            && args.file.is_none();
     if args.step.is_none() && only_fetches {
         let folder = args.to.clone().unwrap_or_else(|| format!("{run}-outputs").into());
         Box::pin(pipeline_steps::fetch_outputs(&api, run, &folder)).await?;
@@ -91,6 +95,11 @@ pub async fn run(mut args: OutputsArgs) -> anyhow::Result<Exit> {
 }
 
 async fn of_job(args: OutputsArgs) -> anyhow::Result<Exit> {
+    if args.code {
+        let (api, name) = args.locate()?;
+        Box::pin(code::fetch(&api, &name, args.to)).await?;
+        return Ok(Exit::Done);
+    }
     if args.checkpoint {
         let (api, name) = args.locate()?;
         let folder = args.to.unwrap_or_else(|| format!("{}-checkpoint", name.name).into());
@@ -133,7 +142,12 @@ async fn answer(args: &OutputsArgs, job: &TrackedJob, reporter: Reporter) -> any
 
 async fn take(args: &OutputsArgs, job: &TrackedJob, mirrors: follow::Mirrors) -> anyhow::Result<Exit> {
     let TrackedJob { api, name, object: job } = job;
-    let mut outputs = Outputs::ask(api, name, job).await?;
+    // A removal leaves the files of the Jobs before a retry alone.
+    let mut outputs = if args.remove || args.earlier {
+        Outputs::ask(api, name, job).await?
+    } else {
+        Outputs::ask_with_inherited(api, name, job).await?
+    };
     let complete = match &args.index {
         Some(wanted) => {
             outputs.select(wanted);
@@ -151,7 +165,7 @@ async fn take(args: &OutputsArgs, job: &TrackedJob, mirrors: follow::Mirrors) ->
     } else if !outputs.has_files() {
         complete?;
         let reason = if is_lost { "they were not stored" } else { why_none(job) };
-        let mut message = format!("job {} has no outputs: {reason}", name.name);
+        let mut message = format!("{name} has no outputs: {reason}");
         if has_earlier {
             message.push_str("; --earlier takes those of earlier jobs with its name");
         }
@@ -226,7 +240,7 @@ async fn take_newest(args: &OutputsArgs, name: &JobName, outputs: &Outputs) -> a
 /// Fetches or removes the outputs of earlier pods and jobs.
 async fn take_earlier(args: &OutputsArgs, name: &JobName, outputs: &Outputs) -> anyhow::Result<()> {
     if outputs.earlier_files().next().is_none() {
-        return Err(Failure::negative(format!("job {} has no earlier outputs", name.name)).into());
+        return Err(Failure::negative(format!("{name} has no earlier outputs")).into());
     }
     if args.fetches_or_lists() {
         let folder = args.to.clone().unwrap_or_else(|| format!("{}-earlier-outputs", name.name).into());
