@@ -8,6 +8,7 @@
 #   MEMBER      is ready, alone in its region, and has room for two pods with GANG_GPUS GPUs and 0.1 CPUs each.
 #               A pool must keep it while it is idle, and during the last row, which drains it for a moment.
 #   IMAGE       has sh and busybox on its PATH, but no ssh, and needs no pull secret
+#   HAS_DIGESTS is set if the member pulls IMAGE from a registry, and so must report its digest
 #   GANG_GPUS   is 1 by default. A whole Node's count spreads the gang over two Nodes.
 #   PATIENCE    is the limit of each wait in seconds, by default 180
 set -euo pipefail

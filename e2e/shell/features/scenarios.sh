@@ -45,6 +45,42 @@ row_chain() {
     logs later "$WORD"
 }
 
+# The second step succeeds only if it sees nothing of the first one's changes.
+row_pipeline() {
+    mkdir input
+    echo "$WORD" >input/part
+    muster dataset add input input
+    cat >objects.yaml <<END
+apiVersion: muster.sh/v1alpha1
+kind: PipelineRun
+metadata: {name: writes}
+spec:
+  placement: {clusterSelector: {matchLabels: {topology.kubernetes.io/region: $REGION}}}
+  pipeline:
+    schemaVersion: 2.1.0
+    components:
+      import: {executorLabel: import, outputDefinitions: {artifacts: {rows: {}}}}
+      change: {executorLabel: change, inputDefinitions: {artifacts: {rows: {}}}}
+    deploymentSpec:
+      executors:
+        import: {importer: {artifactUri: {constant: "dataset://input"}}}
+        change:
+          container:
+            image: $IMAGE
+            command: [sh, -ec, 'cd \$0; busybox grep $WORD part; echo changed >part; busybox mkdir cache']
+            args: ["{{\$.inputs.artifacts['rows'].path}}"]
+    root:
+      dag:
+        tasks:
+          import: {componentRef: {name: import}}
+          first:
+            componentRef: {name: change}
+            inputs: &rows {artifacts: {rows: {taskOutputArtifact: {producerTask: import, outputArtifactKey: rows}}}}
+          second: {componentRef: {name: change}, inputs: *rows, dependentTasks: [first]}
+END
+    prints "second +Succeeded +$MEMBER" timeout "$PATIENCE" muster pipeline run objects.yaml
+}
+
 row_dataset() {
     mkdir rows
     echo "$WORD" >rows/part
@@ -92,6 +128,33 @@ row_sweep() {
     run sweep 'echo $WORD $((side * side)) >$MUSTER_OUTPUT/area' --sweep side=2,3
     muster outputs job/sweep --to fetched
     prints "^$WORD 4.$WORD 9$" cat fetched/0_side=2/area fetched/1_side=3/area
+}
+
+row_rerun() {
+    local digest
+    mkdir project
+    echo 'echo $WORD $side $NOTE' >project/train
+    run first '. ./train' --workdir project --sweep side=2,3
+    rm -r project
+    muster rerun first:1 --name again --env NOTE=changed --detach
+    succeeds again
+    logs again "$WORD 3 changed"
+    # Only members that run images report a digest.
+    digest=$(muster describe job/first | sed -n 's/^  Image: .*@/@/p')
+    [ -z "${HAS_DIGESTS-}" ] || prints '^@sha256:' echo "$digest"
+    prints "^$IMAGE$digest$" kubectl get job again -o 'jsonpath={..image}'
+}
+
+row_debug() {
+    mkdir project
+    echo 'busybox mkdir -p out/1; echo saved $WORD >out/1/done; echo kept $WORD >trace; exit 3' >project/train
+    start crash '. ./train' --workdir project --checkpoint-dir out --checkpoint-marker 'done' --checkpoint-settle 1s
+    refuses failed muster wait job/crash --timeout "${PATIENCE}s"
+    prints "saved $WORD.kept $WORD.set $WORD" timeout "$PATIENCE" muster debug crash --name shell \
+        <<<'busybox cat out/1/done trace; echo set $WORD; echo spoiled >out/1/done'
+    succeeds shell
+    muster outputs job/crash --checkpoint --to stored
+    prints "^saved $WORD$" cat stored/1/done
 }
 
 # The outer shell passes no signal on, and its last command keeps it from replacing itself with the program.

@@ -89,8 +89,33 @@ async fn tokens_reach_only_the_pod() {
 }
 
 #[tokio::test]
+async fn a_retry_completes_the_results_of_its_job() {
+    passes("retries").await;
+}
+
+#[tokio::test]
+async fn messages_speak_of_what_the_user_wrote() {
+    passes("messages").await;
+}
+
+#[tokio::test]
 async fn curves_and_outputs_are_seen_while_a_job_runs() {
     passes("curves").await;
+}
+
+#[tokio::test]
+async fn results_keep_their_origin_and_their_metrics() {
+    passes("provenance").await;
+}
+
+#[tokio::test]
+async fn runs_are_compared_and_repeated() {
+    passes("reruns").await;
+}
+
+#[tokio::test]
+async fn a_failed_job_is_examined_in_a_copy() {
+    passes("debugging").await;
 }
 
 #[tokio::test]
@@ -159,6 +184,11 @@ async fn pipelines_are_planned_run_retried_and_stopped() {
 }
 
 #[tokio::test]
+async fn pipelines_keep_their_files_and_run_their_exit_handlers() {
+    passes("pipeline_habits").await;
+}
+
+#[tokio::test]
 async fn pipelines_return_what_kfp_local_returns() {
     passes("kfp_oracle").await;
 }
@@ -198,6 +228,18 @@ async fn runtimes_transformers_leaders_and_websockets_serve() {
     passes("kserve_forms").await;
 }
 
+/// Only `--full` runs this.
+#[tokio::test]
+async fn real_trainers_fill_a_researchers_day() {
+    let Some([kubectl, python]) = tools::or_skip([Tool::Kubectl134, Tool::Workbench]) else { return };
+    let federation =
+        Federation::start(&Options { args: vec!["--controllers=1".to_owned()], ..Options::steady() });
+    let programs = python.with_file_name("workbench-environment/bin").display().to_string();
+    let variables = vec![("TOOLS", programs), ("IMAGE", "none".to_owned())];
+    let desk = Desk { federation: &federation, muster: &muster_exe(), kubectl: &kubectl, variables };
+    assert!(desk.run("research_day").await.is_ok());
+}
+
 /// Runs a session with each bug. It must fail, with these words.
 #[cfg(debug_assertions)]
 async fn catches(session: &str, bugs: &[(&str, &str)]) {
@@ -222,7 +264,7 @@ async fn mutants_that_lose_results_are_caught() {
         ("dropped_files_are_read", "lacks has dropped"),
         ("large_files_take_small_ones_along", "lacks dropped: large"),
         ("final_checkpoints_are_tried_once", "succeeded: muster run --name train"),
-        ("deletions_lose_outputs", "job named has no outputs"),
+        ("deletions_lose_outputs", "job/named has no outputs"),
         ("named_files_give_way", "succeeded: fill"),
         ("final_checkpoints_give_way", "succeeded: fill"),
         ("kept_files_ignore_regions", "lacks allowedRegions"),

@@ -7,4 +7,4 @@ start_hub
 kubectl get secret login -o 'jsonpath={.data.\.dockerconfigjson}' | base64 --decode >logins.json
 agent box "${MORE_FIELDS-} nodes: [{count: 1, cpu: 4, memory: 8Gi, gpu: {model: NVIDIA-L4, count: 2}}],
     images: {certificates: $PWD/site.pem, logins: $PWD/logins.json}"
-IMAGE=$REGISTRY/base:1 "$CHECKOUT/e2e/shell/features/run.sh" images box "$@"
+HAS_DIGESTS=yes IMAGE=$REGISTRY/base:1 "$CHECKOUT/e2e/shell/features/run.sh" images box "$@"

@@ -36,6 +36,7 @@ echo "{name: inside, backend: kubernetes, location: {provider: onprem, region: i
 muster cluster join inside --kubernetes "$IMAGE" --members-entry inside.yaml | on 1 kubectl apply -f - >/dev/null
 until_ready inside
 IMAGE=$BUSYBOX "$CHECKOUT/e2e/shell/features/run.sh" kubernetes inside "$@"
+[ $# = 0 ] || exit 0
 
 import_python
 need pytest pytest-python
