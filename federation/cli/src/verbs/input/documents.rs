@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use muster_kubeapi::document::{Dialect, read_yaml};
+use muster_kubeapi::document::{Dialect, indent_quoted_lines, read_yaml};
 use muster_kubeapi::manifests::documents::{identity, objects, values_of_python};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -113,7 +113,9 @@ fn plural(kind: &str) -> String {
 pub fn typed_yaml<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     // The library's limits on expanded aliases and on nesting apply without a budget too.
     let options = serde_saphyr::options! { budget: None, duplicate_keys: DuplicateKeyPolicy::LastWins };
-    serde_saphyr::from_str_with_options(text, options).map_err(|error| yaml_error(&error))
+    let indented = indent_quoted_lines(text);
+    serde_saphyr::from_str_with_options(indented.as_deref().unwrap_or(text), options)
+        .map_err(|error| yaml_error(&error))
 }
 
 /// Formats a YAML error and its position on one line. Omits the source snippet, which may contain a secret key.

@@ -128,3 +128,8 @@ fn collections() {
         "/apis/scheduling.k8s.io/v1/namespaces/default/policies",
     );
 }
+
+#[test]
+fn typed_files_take_quoted_lines_without_indentation() {
+    assert_eq!(typed_yaml::<Vec<String>>("- 'module\nload'").unwrap(), ["module load"]);
+}

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value};
 use serde_saphyr::granit_parser::{self, Event, Marker, Parser, ScalarStyle, StrInput};
 
+use super::yaml_quotes::indent_quoted_lines;
 use super::yaml_scalar::{Dialect, scalar};
 
 /// Levels of nesting. Stored objects must stay below the 128 levels of the JSON reader.
@@ -40,6 +41,17 @@ pub struct YamlError {
 /// # Errors
 /// The text is not YAML, has no form in JSON, or passes a limit.
 pub fn read_yaml(
+    text: &str,
+    copies_max_mib: usize,
+    dialect: Dialect,
+) -> Result<Vec<YamlDocument>, YamlError> {
+    read_as_written(text, copies_max_mib, dialect).or_else(|error| {
+        let indented = indent_quoted_lines(text).ok_or(error)?;
+        read_as_written(&indented, copies_max_mib, dialect)
+    })
+}
+
+fn read_as_written(
     text: &str,
     copies_max_mib: usize,
     dialect: Dialect,
