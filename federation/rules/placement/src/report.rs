@@ -327,7 +327,15 @@ impl PlacementReport {
         let rejected = self.clusters.iter().filter_map(|c| Some((c, c.rejected.as_ref()?)));
         rejected.min_by_key(|(cluster, reason)| {
             let total = cluster.quote.as_ref().map(|quote| quote.total);
-            (!reason.is_temporary(), u8::MAX - reason.depth(), total.is_none(), total, cluster.name.clone())
+            let lacks_nodes = !reason.division().is_some_and(|division| division.fits());
+            (
+                !reason.is_temporary(),
+                u8::MAX - reason.depth(),
+                total.is_none(),
+                total,
+                lacks_nodes,
+                cluster.name.clone(),
+            )
         })
     }
 }

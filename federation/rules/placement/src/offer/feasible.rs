@@ -79,7 +79,7 @@ pub fn offers(
     let nodes = &member.cluster().status.nodes;
     let ways = uses.iter().flat_map(|gpus| subsets.iter().map(move |subset| (gpus, subset)));
     let priced = ways.map(|(gpus, subset)| {
-        fits_a_node(gpus, nodes, subset)?;
+        fits_a_node(demand, gpus, nodes, subset)?;
         let offer = offer(prices, demand, member, gpus.clone(), now)?;
         Ok(Offer { nodes: subset.nodes.clone(), by_set: subset.by_set.clone(), apart: subset.apart, ..offer })
     });
@@ -115,7 +115,7 @@ pub(super) fn lowest_prices(view: &View, demand: &Demand) -> LowestPrices {
 pub(super) fn is_suitable(demand: &Demand, member: &Member) -> bool {
     let Ok((uses, subsets)) = ways(demand, member) else { return false };
     let nodes = &member.cluster().status.nodes;
-    let fits = |gpus, subset| match fits_a_node(gpus, nodes, subset) {
+    let fits = |gpus, subset| match fits_a_node(demand, gpus, nodes, subset) {
         Ok(()) => true,
         Err(refusal) => refusal.is_temporary(),
     };
@@ -406,7 +406,7 @@ fn supports_files(demand: &Demand, member: &Member) -> Result<(), Rejected> {
 }
 
 /// Whether each pod set's pod fits an empty Node: eight GPUs on eight Nodes are not one Node with eight.
-fn fits_a_node(gpus: &GpuUse, nodes: &Nodes, subset: &NodeSubset) -> Result<(), Rejected> {
+fn fits_a_node(demand: &Demand, gpus: &GpuUse, nodes: &Nodes, subset: &NodeSubset) -> Result<(), Rejected> {
     for (set, request) in gpus.requests.iter().enumerate() {
         let shapes = subset.shapes(Some(set), nodes);
         let model = gpus.model.as_ref().filter(|_| request.gpu_milli > 0);
@@ -422,12 +422,17 @@ fn fits_a_node(gpus: &GpuUse, nodes: &Nodes, subset: &NodeSubset) -> Result<(), 
             return Err(Rejected::NodesClosed);
         }
         let (mut fits, mut largest) = (false, Resources::default());
-        for shape in open {
+        for shape in open.clone() {
             fits |= shape.allocatable.holds(request);
             largest = each_max(&largest, &shape.allocatable);
         }
         if !fits {
-            return Err(Rejected::NodeTooSmall { request: *request, largest, model: model.cloned() });
+            let nodes = open.filter(|s| s.allocatable.gpu_milli == largest.gpu_milli).map(|s| s.nodes).sum();
+            let is_gang = demand.spec.has_one_pod() || demand.spec.rules.gang_restart;
+            // In a batch script, `--gpus` counts all Nodes.
+            let gang = (is_gang && !demand.spec.constraints.demands.batch.is_set()).then(|| pods(demand));
+            let model = model.cloned();
+            return Err(Rejected::NodeTooSmall { request: *request, largest, model, nodes, gang });
         }
     }
     Ok(())

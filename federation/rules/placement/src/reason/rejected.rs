@@ -138,6 +138,10 @@ pub enum Rejected {
         largest: Resources,
         /// The GPU model meant.
         model: Option<GpuModel>,
+        /// The number of Nodes with the most GPUs.
+        nodes: u32,
+        /// The number of pods, unless they are independent and so cannot be divided among Nodes.
+        gang: Option<u32>,
     },
     /// The gang would not fit even if the member were empty.
     GangTooLarge {

@@ -1,6 +1,7 @@
 //! The smallest fix of a job that lacks room names a request that starts now, and the place.
 
 use expect_test::expect;
+use muster_placement::Terms;
 
 use crate::fixture::world;
 
@@ -40,4 +41,22 @@ fn several_dimensions_are_lowered_if_one_is_not_enough() {
 fn a_full_fleet_offers_no_smaller_request() {
     let report = world("member full onPrem onprem/a 2*8xA100@8\njob j 2x8").explain("j");
     assert_eq!(report.smallest_fix().unwrap(), "full: wait for running jobs to end");
+}
+
+#[test]
+fn a_pod_that_exceeds_all_nodes_gets_advice_in_flags() {
+    let fleet =
+        "member few onPrem onprem/a 2*8xA100\nmember many onPrem onprem/a 8*8xA100\nprice onprem/a A100 1";
+    let fix = |job: &str| {
+        let report = world(&format!("{fleet}\njob j {job}")).explain("j");
+        report.smallest_fix_in(Terms::Flags).unwrap() + "\n"
+    };
+    expect![[r#"
+        many: use --nodes 8 --gpus 8, or lower --gpus to 8
+        few: use --nodes 2 --gpus 6, or lower --gpus to 8
+        few: lower --gpus to 8, or add Nodes for --nodes 16 --gpus 8 (it has 2)
+        few: lower --gpus to 8
+        few: lower --cpus to 96
+    "#]]
+    .assert_eq(&["1x64", "1x12", "1x128", "2x16 of=4", "1x1 cpu=128"].map(fix).concat());
 }

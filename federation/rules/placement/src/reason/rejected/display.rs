@@ -57,7 +57,7 @@ impl fmt::Display for Rejected {
                 write!(f, "dataset {dataset} may not be read in {place}, only in {}", allowed.join(", "))
             }
             Rejected::GpuModel { wanted, has } => gpu_model(f, wanted, has),
-            Rejected::NodeTooSmall { request, largest, model } => {
+            Rejected::NodeTooSmall { request, largest, model, .. } => {
                 node_too_small(f, request, largest, model.as_ref())
             }
             Rejected::GangTooLarge { .. } => self.gang_too_large(f),

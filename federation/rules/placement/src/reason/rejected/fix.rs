@@ -1,9 +1,10 @@
 //! The next step that `muster plan` and `muster why` suggest for each rejection.
 
+use std::fmt;
 use std::sync::Arc;
 
 use muster_model::{
-    CudaVersion, Driver, Location, MemberName, PendingReason, PriceClass, Requirement, label,
+    CudaVersion, Driver, Location, MemberName, PendingReason, PriceClass, Requirement, Resources, label,
 };
 use muster_quota::Obstacle;
 
@@ -20,6 +21,26 @@ pub enum Terms {
     Flags,
 }
 
+/// A gang that has the GPUs of a job whose pods are too large.
+pub(crate) struct Division {
+    nodes: u64,
+    gpus: u64,
+    /// The member's Nodes of that size.
+    available: u32,
+}
+
+impl Division {
+    pub(crate) fn fits(&self) -> bool {
+        self.nodes <= u64::from(self.available)
+    }
+}
+
+impl fmt::Display for Division {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "--nodes {} --gpus {}", self.nodes, self.gpus)
+    }
+}
+
 impl Rejected {
     /// Like [`Rejected::fix`], in the user's own terms.
     pub fn fix_in(&self, terms: Terms) -> String {
@@ -32,6 +53,7 @@ impl Rejected {
             Rejected::SpotForbidden | Rejected::SpotRequired(_) => "use --spot prefer".to_owned(),
             Rejected::WaitsForSpot(_) => "wait, or use --spot never to start now".to_owned(),
             Rejected::GpuModel { has, .. } if !has.is_empty() => format!("name {} in --gpus", either(has)),
+            Rejected::NodeTooSmall { request, largest, .. } => self.smaller_flags(request, largest),
             Rejected::GangTooLarge { one: None, .. } => "lower --nodes, or add Nodes".to_owned(),
             Rejected::TooExpensive { hourly, .. } => {
                 format!("raise --max-hourly-cost to {}", hourly.up_to_cents())
@@ -39,6 +61,48 @@ impl Rejected {
             Rejected::TooLate { done, .. } => format!("set --deadline to {done} or later, or correct --time"),
             _ => self.fix(),
         }
+    }
+
+    /// Names each flag that exceeds the largest Node.
+    fn smaller_flags(&self, request: &Resources, largest: &Resources) -> String {
+        let mut steps = Vec::new();
+        if request.gpu_milli > largest.gpu_milli {
+            let lower = format!("lower --gpus to {}", largest.gpu_milli / 1000);
+            steps.push(match self.division() {
+                Some(division) if division.fits() => format!("use {division}, or {lower}"),
+                Some(division) => {
+                    format!("{lower}, or add Nodes for {division} (it has {})", division.available)
+                }
+                None => lower,
+            });
+        }
+        if request.cpu_milli > largest.cpu_milli {
+            steps.push(match largest.cpu_milli / 1000 {
+                0 => format!("lower --cpus to 0.{:03}", largest.cpu_milli),
+                whole => format!("lower --cpus to {whole}"),
+            });
+        }
+        if request.memory_bytes > largest.memory_bytes {
+            steps.push(match largest.memory_bytes >> 30 {
+                0 => format!("lower --memory to {}Mi", largest.memory_bytes >> 20),
+                whole => format!("lower --memory to {whole}Gi"),
+            });
+        }
+        if steps.is_empty() { self.fix() } else { steps.join("; ") }
+    }
+
+    /// Divides pods with too many GPUs among the fewest Nodes. It never gives a job fewer GPUs than it wanted.
+    pub(crate) fn division(&self) -> Option<Division> {
+        let Rejected::NodeTooSmall { request, largest, nodes: available, gang: Some(pods), .. } = self else {
+            return None;
+        };
+        let per_node = largest.gpu_milli / 1000;
+        if per_node == 0 || request.gpu_milli <= largest.gpu_milli {
+            return None;
+        }
+        let total = request.gpu_milli.div_ceil(1000).saturating_mul(u64::from(*pods));
+        let nodes = total.div_ceil(per_node).max(1);
+        Some(Division { nodes, gpus: total.div_ceil(nodes), available: *available })
     }
 
     /// Returns the regions or providers that the job asks for, if the member is in none of them. No label can move it there.
@@ -204,7 +268,7 @@ fn undrain(member: &MemberName, owners: &[Arc<str>]) -> String {
     }
 }
 
-fn label_cluster(requirement: &impl std::fmt::Display, field: &str) -> String {
+fn label_cluster(requirement: &impl fmt::Display, field: &str) -> String {
     format!("give the cluster a label so that {requirement} holds, or change {field}")
 }
 
