@@ -17,6 +17,13 @@ prints '127$' sh -c 'ssh dev.muster no-such-program; echo $?'
 prints '^terminal' ssh -tt dev.muster 'test -t 0 && echo terminal'
 refuses 'not found' ssh gone.muster true
 
+# A dot in a job's name starts no namespace.
+muster run --name llama-3.1 --env RANK=3 --detach -- sh -c "$IDLE"
+eventually prints '^3$' ssh llama-3.1.muster 'echo $RANK'
+prints '^3$' ssh "llama-3.1.$TEAM.muster" 'echo $RANK'
+prints '^3$' muster ssh llama-3.1 -- 'echo $RANK'
+refuses '"llama-3" not found.*"llama-3.2" not found' ssh llama-3.2.muster true
+
 # Editors start ssh without the user's variables, pipe a script into it, and leave a server behind.
 echo 'sh -c "until test -e ping; do sleep 0.2; done; touch pong" >/dev/null 2>&1 &' | env -u KUBECONFIG ssh -T "dev.$TEAM.muster"
 eventually ssh dev.muster 'touch ping; test -e pong'
@@ -49,3 +56,5 @@ cp kubeconfig viewer
 kubectl --kubeconfig viewer config set-credentials viewer --token "$(kubectl create token viewer)"
 kubectl --kubeconfig viewer config set-context --current --user viewer
 KUBECONFIG=viewer refuses pods/exec muster ssh job/dev -- true
+# This user may not even look into the namespace `1`.
+KUBECONFIG=viewer refuses pods/exec muster ssh llama-3.1.muster -- true

@@ -116,26 +116,43 @@ fn word(text: &str) -> String {
 }
 
 async fn find(mut api: Api, what: &str) -> Result<Remote, Failure> {
-    let mut name = what;
-    if let Some(host) = what.strip_suffix(DOMAIN) {
-        let parts = host.rsplit_once('.');
-        name = parts.map_or(host, |(name, _)| name);
-        api.namespace = parts.map_or(api.namespace.clone(), |(_, namespace)| namespace.to_owned());
-    }
-    let mut job = JobName::parse(name, &api.namespace);
+    let job = locate(&api, what).await?;
     api.namespace.clone_from(&job.namespace);
-    if WorkKind::given_in(name).is_none() {
-        // The last kind is Pod, whose error then describes a name that nothing has.
-        for kind in WORK {
-            job.kind = kind;
-            if api.request(Method::GET, &job.object_path(), None).await?.status.is_success() {
-                break;
-            }
-        }
-    }
     let pod = exec::pod(&api, &job.kind.reference(&job.name)).await?;
     let shown = api.request(Method::GET, &exec::pod_path(&api.namespace, &pod), None).await?.json()?;
     let container =
         exec::container(&shown, None).or(Template::new(&shown).program().name().map(str::to_owned));
     Ok(Remote { api, pod, container })
+}
+
+/// Finds the job or pod that an argument or a host name stands for.
+async fn locate(api: &Api, what: &str) -> Result<JobName, Failure> {
+    let host = what.strip_suffix(DOMAIN);
+    let whole = host.unwrap_or(what);
+    // Names may have dots, so the last word of a host is a namespace only if that has such a job.
+    let split = host.and_then(|host| host.rsplit_once('.'));
+    let mut readings = Vec::from_iter(split.map(|(name, namespace)| JobName::parse(name, namespace)));
+    readings.push(JobName::parse(whole, &api.namespace));
+    if WorkKind::given_in(whole).is_some() {
+        return Ok(readings.remove(0));
+    }
+    let mut reasons = Vec::new();
+    for mut job in readings {
+        let mut reason = String::new();
+        // The last kind is Pod, whose error then describes a name that nothing has.
+        for kind in WORK {
+            job.kind = kind;
+            match api.request(Method::GET, &job.object_path(), None).await?.json() {
+                Ok(_) => return Ok(job),
+                // An outage must not lead to the job of the other reading.
+                Err(failure) if failure.is_unreachable() => return Err(failure),
+                Err(failure) => reason = format!("namespace {}: {failure}", job.namespace),
+            }
+        }
+        if split.is_none() {
+            return Ok(job);
+        }
+        reasons.push(reason);
+    }
+    Err(Failure::negative(format!("{what} is no job or pod; see `muster get jobs`\n{}", reasons.join("\n"))))
 }
