@@ -49,8 +49,16 @@ async fn host(kubectl: &Kubectl) -> String {
     let script = "while :; do echo tick; sleep 0.1; done";
     kubectl.ok_with("apply -f -", kubectl.job("host", script)).await;
     kubectl.ok("wait --for=jsonpath={.status.ready}=1 job/host --timeout=30s").await;
-    let pods = kubectl.get("pods -l job-name=host").await;
-    pods["items"][0]["metadata"]["name"].as_str().expect("a name").to_owned()
+    wait_for_pod(kubectl, "host").await
+}
+
+/// A busy machine can cause an election. The new leader lists a member's pods only once that has reconnected.
+async fn wait_for_pod(kubectl: &Kubectl, job: &str) -> String {
+    until("the job's pod", || async {
+        let pods = kubectl.get(&format!("pods -l job-name={job}")).await;
+        pods["items"][0]["metadata"]["name"].as_str().map(str::to_owned)
+    })
+    .await
 }
 
 async fn everything(kubectl: &Kubectl) -> String {

@@ -67,8 +67,7 @@ async fn pod(kubectl: &Kubectl, name: &str, script: &str, fields: &[&str]) -> St
     }
     kubectl.ok_with("apply -f -", job).await;
     kubectl.ok(&format!("wait --for=jsonpath={{.status.ready}}=1 job/{name} --timeout=30s")).await;
-    let pods = kubectl.get(&format!("pods -l job-name={name}")).await;
-    pods["items"][0]["metadata"]["name"].as_str().expect("a name").to_owned()
+    super::wait_for_pod(kubectl, name).await
 }
 
 fn attach(kubectl: &Kubectl, pod: &str) -> Talk {

@@ -18,7 +18,8 @@ use crate::members::MirroredPod;
 /// # Errors
 /// 503 if this replica has stopped leading.
 pub async fn settled(call: &Call) -> Result<(), Status> {
-    if call.api.mirrors.is_young() || !call.api.mirrors.is_following() {
+    // A new leader becomes young before it follows, so the other order could miss both.
+    if !call.api.mirrors.is_following() || call.api.mirrors.is_young() {
         caught_up(call, call.newest().await?.revision()).await?;
         let members: Vec<MemberName> =
             joined(&call.api.hub.stale()).into_iter().map(|(member, _)| member).collect();
