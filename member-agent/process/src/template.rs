@@ -104,7 +104,7 @@ fn whole(
     let mut containers = Vec::new();
     let mut used = BTreeSet::new();
     for (role, container) in fields {
-        warnings.extend(container_warnings(container, pod.serves(), machine)?);
+        warnings.extend(container_warnings(container, pod, machine)?);
         let mut plan = container_plan(pod, spec, *role, container, machine, documents, &mut warnings)?;
         used.extend(plan.mounts.iter().map(|mount| mount.volume.clone()));
         if let Some(images) = machine.images {
@@ -201,6 +201,7 @@ fn container_plan(
         tty: container.is_true("tty"),
         limits: if machine.limits.holds() { limits::of(container)? } else { Limits::default() },
         image: None,
+        image_digest: None,
     })
 }
 
@@ -322,11 +323,12 @@ fn spec_warnings(
 
 fn container_warnings(
     container: &Fields<'_>,
-    serves: bool,
+    pod: &PodSpec,
     machine: &Machine<'_>,
 ) -> Result<Vec<String>, BackendError> {
     let mut warnings = Vec::new();
-    if let Some(image) = container.text("image")?.filter(|_| machine.images.is_none()) {
+    let ignores_a_choice = machine.images.is_none() && pod.view().names_its_image();
+    if let Some(image) = container.text("image")?.filter(|_| ignores_a_choice) {
         warnings
             .push(format!("image {image} is ignored: the process backend runs the command on this machine"));
     }
@@ -334,7 +336,7 @@ fn container_warnings(
     if machine.images.is_some() {
         ignored.retain(|field| *field != "securityContext");
     }
-    if serves {
+    if pod.serves() {
         ignored.retain(|field| !field.ends_with("Probe"));
         let mut words = container.texts("command")?.into_iter().chain(container.texts("args")?);
         if container.is_filled("ports") && !words.any(|word| word.contains("PORT")) {

@@ -59,7 +59,7 @@ pub(crate) fn needs(template: &At<'_>, errors: &mut Vec<FieldError>) -> PodNeeds
     let is_named = wish.text() != ImageUse::UNNAMED;
     let required = (is_named && wish.is_set()).then(|| "the job requires its image".to_owned());
     if required.is_none() {
-        warnings.extend(spec.field("containers").items().filter_map(|item| image_warning(&item)));
+        warnings.extend(spec.field("containers").items().filter_map(|item| image_warning(&item, is_named)));
     }
     let program = spec.field("containers").items().next().filter(|_| is_named);
     let image = program.and_then(|program| program.field("image").some_text()).map(ImageKey::of);
@@ -164,7 +164,7 @@ fn unknown_wish(wish: &At<'_>) -> Option<Warning> {
 }
 
 /// Warns at submission that some members run commands without their images.
-fn image_warning(container: &At<'_>) -> Option<Warning> {
+fn image_warning(container: &At<'_>, is_named: bool) -> Option<Warning> {
     let image = container.field("image");
     let warning = if container.field("command").items().next().is_none() {
         Warning::about(
@@ -172,7 +172,8 @@ fn image_warning(container: &At<'_>) -> Option<Warning> {
             "is not given: the job can run only on members that run images",
         )
     } else {
-        image.some_text()?;
+        // The default image is nothing that the user wrote.
+        image.some_text().filter(|_| is_named)?;
         Warning::about(image.path, "is ignored by members that run no images")
     };
     Some(warning.unless(Capability::Images))
