@@ -3,7 +3,7 @@
 use muster_model::{
     ApartRule, Chain, CheckpointLayout, ConditionPattern, Delegation, Dependency, DependencyStage, ExitCodes,
     FailureAction, FailurePattern, FailureRule, GangSizes, IndexFailures, InputFiles, JobInput, JobRules,
-    Serving, SpreadRule, SuccessRule, Until, WrittenStatus,
+    SeriesJob, Serving, SpreadRule, SuccessRule, Until, WrittenStatus,
 };
 
 use super::FieldError;
@@ -27,7 +27,15 @@ durable_structs! {
     Delegation => Delegation { user: user, groups: groups, source: source, ends: ends_ms, depth: depth }
     GangSizes => GangSizes { min: min, max: max }
     SuccessRule => SuccessRule { indexes: indexes, count: count }
-    Chain => Chain { after: after, inputs: inputs, output_bytes: output_bytes, readers: readers }
+    Chain => Chain {
+        after: after,
+        inputs: inputs,
+        output_bytes: output_bytes,
+        readers: readers,
+        series: series added,
+        last_retry: last_retry added,
+    }
+    SeriesJob => SeriesJob { job: job required, uid: uid, indexes: indexes }
     Dependency => Dependency {
         job: job required,
         uid: uid,
@@ -35,6 +43,7 @@ durable_structs! {
         input: input,
         stage: stage,
         path: path added,
+        series: series added,
     }
     JobInput => JobInput { name: name, data: data required, files: files }
     InputFiles => InputFiles { tree: tree, bytes: bytes }

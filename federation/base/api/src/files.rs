@@ -177,6 +177,23 @@ pub struct OutputList {
     pub extras: Vec<PodOutput>,
     /// The final checkpoints of the newest job.
     pub checkpoints: Vec<CheckpointItem>,
+    /// In a retry, the results of the indexes that the Jobs before it have completed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub inherited: Option<InheritedOutputs>,
+}
+
+/// The results that a retry takes over. Each `slot` of a pod or final place is an index of the first Job.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct InheritedOutputs {
+    /// The outputs of the successful pods.
+    pub items: Vec<PodOutput>,
+    /// The trees beside them.
+    pub extras: Vec<PodOutput>,
+    /// Their final checkpoints.
+    pub checkpoints: Vec<CheckpointItem>,
+    /// A phrase on the indexes whose files are missing. It follows the name of the retry.
+    pub gap: Option<String>,
 }
 
 /// The outputs of one pod.

@@ -72,7 +72,7 @@ pub use files::transfer::{
 };
 pub use files::tree::{
     AwaitedOutputs, BucketSource, CommitUpload, ExtraFiles, ExtraPart, Gathered, OpenUpload, Output,
-    OutputDetails, Relay, RemoveTree, Tree, TreeCommand, TreePurpose,
+    OutputDetails, Relay, RemoveTree, Tree, TreeCommand, TreePurpose, TreeSource,
 };
 pub use gpus::device::{DEVICE_CLASS, GPU_RESOURCES, is_device, is_extended, is_other_device};
 pub use gpus::device_claim::{DeviceClaim, device_keys};
@@ -88,7 +88,7 @@ pub use jobs::attempt::{
     ReportedState, Waiting,
 };
 pub use jobs::batch_options::{BatchOptionError, BatchOptions, BatchSize};
-pub use jobs::chain::{Chain, Dependency, DependencyStage, InputFiles, JobInput, Until};
+pub use jobs::chain::{Chain, Dependency, DependencyStage, InputFiles, JobInput, SeriesJob, Until};
 pub use jobs::child_jobs::{
     ChildFailureAction, ChildFailurePolicy, ChildFailureRule, ChildJob, ChildJobs, ChildProgress, ChildSet,
     ChildSuccess, PodLabel, PodNetwork, StartAfter,
@@ -99,6 +99,7 @@ pub use jobs::end_cause::EndCause;
 pub use jobs::finish::{Finish, FinishReason, WrittenStatus};
 pub use jobs::gang_sizes::GangSizes;
 pub use jobs::idle::{IdleAction, IdlePolicySpec, IdleRule, IdleState, IdleWarning, PostponeIdle, WarnIdle};
+pub use jobs::image_digests::{ImageDigest, ReportImages, SeenImage};
 pub use jobs::job::{Job, JobPhase};
 pub use jobs::job_faults::{
     AttemptFaults, FaultCounts, Hang, JobFaults, NodeName, PodFault, PodFaultKind, RankState,
@@ -112,6 +113,7 @@ pub use jobs::layer::{Layer, PodFailed};
 pub use jobs::placement_spec::{
     Checkpoint, GpuChoice, GpuChoices, PartitionPolicy, PlacementChoice, PlacementSpec, SpotUse, SpreadOver,
 };
+pub use jobs::retry_series::ResultPart;
 pub use jobs::serving::{ApartRule, Serving, SpreadRule};
 pub use jobs::setup_script::setup_words;
 pub use jobs::silence::{Silence, SilenceCause};

@@ -8,7 +8,10 @@ use serde_json::Value;
 use crate::candidate::Candidate;
 use crate::verdict::{Accepted, Effects, Refusal, Verdict};
 use crate::write::{Author, Base, User, Write};
-use crate::{defaults, files, levels, limits, pod_security, policies, queues, retries, validation};
+use crate::{
+    defaults, files, levels, limits, pod_security, policies, queues, reruns, retries, retry_series,
+    validation,
+};
 
 /// Decides on a write in one state of the hub.
 pub fn admit(state: &State, author: &Author<'_>, write: Write<'_>) -> Verdict<Accepted> {
@@ -24,6 +27,10 @@ fn steps(
     effects: &mut Effects,
 ) -> Result<Accepted, Refusal> {
     let retried_job = retries::origin(&write);
+    let repeated_job = reruns::origin(&write);
+    if (retried_job.is_some() || repeated_job.is_some()) && matches!(author, Author::User(_)) {
+        retry_series::redirect_waits(state, &write.key, &mut write.object);
+    }
     let caveat = defaults::complete(state, author, &mut write)?;
     let mut new = validation::validate(author, write)?;
     new.admitted.warnings.extend(caveat);
@@ -38,8 +45,13 @@ fn steps(
     files::check_children(state, user, &new)?;
 
     let mut accepted = new.accept(author);
+    if let Some(origin) = repeated_job {
+        reruns::inherit_data(state, &origin, &mut accepted);
+        retry_series::begin(state, &mut accepted);
+    }
     if let Some(failed) = retried_job {
         retries::inherit_data(state, &failed, &mut accepted);
+        retry_series::extend(state, &failed, &mut accepted)?;
     }
     levels::downgrade(state, &mut accepted)?;
     Ok(accepted)
@@ -69,6 +81,7 @@ pub fn needs_newest_state(state: &State, write: &Write<'_>) -> bool {
         || quirks.runtime.is_some()
         || awaits_first_queue
         || retries::origin(write).is_some()
+        || reruns::origin(write).is_some()
         || policies::is_definition(key)
         || (has_policies && (lacks_namespace(state, key) || names_claim_template(object)))
 }

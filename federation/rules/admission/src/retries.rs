@@ -43,7 +43,7 @@ fn warning(state: &State, origin: &Key, data: &DataUse) -> Option<String> {
     let dataset = state.get(&Key::new(kinds::DATASET, &origin.namespace, &data.dataset))?.dataset()?;
     dataset.version(data).is_none().then(|| {
         format!(
-            "job {} read dataset {} {}, which is gone, so this retry reads other data: the present version {}",
+            "job/{} read dataset {} {}, which is gone, so this retry reads other data: the present version {}",
             origin.name, data.dataset, data.version, dataset.spec.version
         )
     })

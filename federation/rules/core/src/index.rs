@@ -61,6 +61,8 @@ pub struct Indexes {
     pub copies: OrdSet<(MemberName, Key)>,
     /// Unfinished jobs, datasets and open transfers by the digest that they need.
     pub tree_users: OrdSet<(ContentDigest, Key)>,
+    /// Trees and models by the working folders that they came from.
+    pub made_from: OrdSet<(ContentDigest, Key)>,
     /// Unfinished jobs by the Datasets of their models.
     pub model_users: OrdSet<(Arc<str>, Key)>,
     /// The number of unfinished jobs and shares that read a dataset's version, by its namespace.
@@ -134,7 +136,7 @@ impl Indexes {
 
     fn add_files(&mut self, object: &Object) {
         for dependency in object.awaited_jobs() {
-            self.waiters.insert((dependency.uid, object.key.clone()));
+            self.waiters.extend(dependency.uids().map(|uid| (uid, object.key.clone())));
             if dependency.stage == DependencyStage::Gathering {
                 self.gathering.insert(object.key.clone());
             }
@@ -148,6 +150,9 @@ impl Indexes {
         for digest in object.used_trees() {
             self.tree_users.insert((digest, object.key.clone()));
         }
+        for digest in code_of(object) {
+            self.made_from.insert((digest, object.key.clone()));
+        }
         for data in object.used_data() {
             *self.data_readers.entry((Arc::clone(&object.key.namespace), data.clone())).or_default() += 1;
         }
@@ -158,7 +163,9 @@ impl Indexes {
 
     fn remove_files(&mut self, object: &Object) {
         for dependency in object.awaited_jobs() {
-            self.waiters.remove(&(dependency.uid, object.key.clone()));
+            for uid in dependency.uids() {
+                self.waiters.remove(&(uid, object.key.clone()));
+            }
             self.gathering.remove(&object.key);
         }
         if lacks_outputs(object) {
@@ -169,6 +176,9 @@ impl Indexes {
         }
         for digest in object.used_trees() {
             self.tree_users.remove(&(digest, object.key.clone()));
+        }
+        for digest in code_of(object) {
+            self.made_from.remove(&(digest, object.key.clone()));
         }
         for data in object.used_data() {
             let version = (Arc::clone(&object.key.namespace), data.clone());
@@ -257,6 +267,13 @@ impl Indexes {
 /// Whether the object is an unfinished job, and not only a share of one.
 pub fn is_live_job(object: &Object) -> bool {
     object.job().is_some_and(|job| !job.is_finished()) && !object.is_share()
+}
+
+/// Returns the working folders from which a tree or the versions of a model came.
+fn code_of(object: &Object) -> impl Iterator<Item = ContentDigest> {
+    let versions = object.model().into_iter().flat_map(|model| &model.versions);
+    let of_versions = versions.filter_map(|version| version.content.lineage.as_ref()?.workdir);
+    of_versions.chain(object.tree().and_then(|tree| tree.source.code))
 }
 
 fn lacks_outputs(object: &Object) -> bool {

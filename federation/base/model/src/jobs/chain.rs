@@ -20,6 +20,10 @@ pub struct Chain {
     pub output_bytes: u64,
     /// The requests of some jobs that will read its outputs.
     pub readers: Vec<Arc<JobSpec>>,
+    /// In a retry: the Jobs that it follows, and then itself.
+    pub series: Added<Vec<SeriesJob>>,
+    /// In a failed Job: the name of its newest retry.
+    pub last_retry: Added<Arc<str>>,
 }
 
 /// The wait for one job of the same namespace.
@@ -37,6 +41,19 @@ pub struct Dependency {
     pub stage: DependencyStage,
     /// The part of that job's working folder that is read instead of its outputs; `.` for all of it.
     pub path: Added<Arc<str>>,
+    /// The series of that job, if its files are read and it retries indexes. The copy outlasts that job.
+    pub series: Added<Vec<SeriesJob>>,
+}
+
+/// One Job of a series. A series starts with the first Job, and ends with a retry.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct SeriesJob {
+    /// The Job, which may be deleted by now.
+    pub job: Key,
+    /// Its uid. Apply sets that of the new retry.
+    pub uid: Uid,
+    /// The indexes of the first Job that it runs; empty if it runs as a whole.
+    pub indexes: Arc<str>,
 }
 
 /// The end of a job that another one waits for.
@@ -95,6 +112,11 @@ impl Chain {
         !self.inputs.is_empty() || self.after.iter().any(|dependency| dependency.input.is_some())
     }
 
+    /// Whether the job is a retry, has one, or reads one.
+    pub fn has_retries(&self) -> bool {
+        self.series.is_set() || self.last_retry.is_set() || self.after.iter().any(|it| it.series.is_set())
+    }
+
     /// Notes a job that will read the outputs. Of its own chain, only the inputs matter for its place.
     pub fn add_reader(&mut self, reader: &JobSpec) {
         let mut request = reader.clone();
@@ -121,7 +143,15 @@ impl Dependency {
     /// Creates an open dependency without a uid.
     pub fn new(job: Key, until: Until) -> Dependency {
         let stage = DependencyStage::Open;
-        Dependency { job, uid: Uid::default(), until, input: None, stage, path: Added::default() }
+        Dependency {
+            job,
+            uid: Uid::default(),
+            until,
+            input: None,
+            stage,
+            path: Added::default(),
+            series: Added::default(),
+        }
     }
 
     /// Returns the awaited job as users name it, such as `job/prepare`.

@@ -8,7 +8,7 @@ mod needs;
 pub use self::needs::{agent_level_of, level_of, level_of_fault};
 
 /// The highest level that this version supports. An entry that needs more stops the replica.
-pub const FEATURE_LEVEL: u32 = 68;
+pub const FEATURE_LEVEL: u32 = 71;
 
 /// Members whose clocks drift get a condition.
 pub const DRIFT_ALARMS: u32 = 1;
@@ -185,3 +185,9 @@ pub const FETCHED_MODELS: u32 = 66;
 pub const HUB_ACCESS: u32 = 67;
 /// A step of a game day counts a replica once, also if it ends after its successor is ready.
 pub const REPLICAS_HIT_ONCE: u32 = 68;
+/// Jobs record the digests of their images, results keep their code, and models keep their job's provenance.
+pub const PROVENANCE: u32 = 69;
+/// PipelineRuns hold their files, and have deadlines, TTLs and service accounts.
+pub const PIPELINE_HOLDS: u32 = 70;
+/// A retry knows the Jobs before it, and completes their results.
+pub const RETRY_SERIES: u32 = 71;

@@ -1,5 +1,8 @@
 //! Parses object arguments: `KIND NAME...` or `KIND/NAME...`.
 
+use std::fmt;
+use std::io::IsTerminal;
+
 use muster_api::jobs::JobQuery;
 use muster_api::url::escape;
 
@@ -139,12 +142,16 @@ impl JobName {
         JobName { kind: kind.unwrap_or(WORK[0]), namespace: namespace.to_owned(), name: name.to_owned() }
     }
 
-    /// Returns the arguments that name this job in any context. `NAMESPACE/NAME` can only name a Job.
+    /// Reads the `NAMESPACE/NAME` and the kind of a job in an answer. An older hub may name no kind.
+    pub fn answered(job: &str, kind: &str) -> JobName {
+        let (namespace, name) = job.split_once('/').unwrap_or(("", job));
+        let kind = WorkKind::named(&kind.to_lowercase()).unwrap_or(WORK[0]);
+        JobName { kind, namespace: namespace.to_owned(), name: name.to_owned() }
+    }
+
+    /// Returns the arguments that name this job in any context.
     pub fn arguments(&self) -> String {
-        if self.kind == WORK[0] {
-            return format!("{}/{}", self.namespace, self.name);
-        }
-        format!("{} -n {}", self.kind.reference(&self.name), self.namespace)
+        format!("{self} -n {}", self.namespace)
     }
 
     /// The path of the job's kind in its namespace.
@@ -155,6 +162,21 @@ impl JobName {
     pub fn object_path(&self) -> String {
         format!("{}/{}", self.collection_path(), escape(&self.name))
     }
+}
+
+/// The job's name in sentences, such as `job/train`.
+impl fmt::Display for JobName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.kind.reference(&self.name))
+    }
+}
+
+/// Shortens kubectl's name of a job, such as `job.batch/train`, at a terminal. Programs get it unchanged.
+pub fn for_reader(qualified: &str) -> String {
+    if std::io::stdout().is_terminal() && WorkKind::given_in(qualified).is_some() {
+        return JobName::parse(qualified, "").to_string();
+    }
+    qualified.to_owned()
 }
 
 fn pair(kinds: &Kinds, word: &str) -> Result<Pick, Failure> {
@@ -197,9 +219,9 @@ mod tests {
     #[test]
     fn a_suggested_command_names_the_same_kind() {
         for (word, is_given, want) in [
-            ("pod", false, "ns/pod"),
-            ("job/a", true, "ns/a"),
-            ("team/a", false, "team/a"),
+            ("pod", false, "job/pod -n ns"),
+            ("job/a", true, "job/a -n ns"),
+            ("team/a", false, "job/a -n team"),
             ("po/a", true, "pod/a -n ns"),
         ] {
             assert_eq!(WorkKind::given_in(word).is_some(), is_given, "{word}");

@@ -34,6 +34,12 @@ impl Indexes {
         self.originals.get(index as usize).copied().unwrap_or(index)
     }
 
+    /// Gives a retry one more index, which stands for one that an earlier Job has completed.
+    pub fn add(&mut self, original: u32) -> usize {
+        self.originals.push(original);
+        self.originals.len() - 1
+    }
+
     /// Returns the value of each axis.
     pub fn values(&self, index: u32) -> Vec<String> {
         sweep::values_at(&self.axes, self.original(index))

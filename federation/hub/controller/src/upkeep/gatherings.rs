@@ -35,21 +35,20 @@ pub async fn gather_outputs(hub: Hub, uploads: Arc<Uploads>) {
 }
 
 async fn gather(hub: &Hub, uploads: &Uploads, dependency: &Dependency) -> Result<ContentDigest, Error> {
-    let Dependency { job, uid, path, .. } = dependency;
+    let Dependency { job, path, series, .. } = dependency;
     let state = hub.stale();
     let keep = uploads.store.config.retention(true);
-    let outputs = state.final_outputs(job, *uid);
+    let outputs = state.outputs_for(dependency);
     if outputs.is_empty() || path.is_set() {
-        let layers =
-            state.result_layers(job, *uid, path).map_err(|phrase| Error::invalid(format!("it {phrase}")))?;
-        let has_slots =
-            state.load(job).is_some_and(|object| object.job().is_some_and(|job| !job.spec.has_one_pod()));
+        let layers = state.layers_for(dependency).map_err(|phrase| Error::invalid(format!("it {phrase}")))?;
+        let has_slots = series.is_set()
+            || state.load(job).is_some_and(|object| object.job().is_some_and(|job| !job.spec.has_one_pod()));
         return Ok(uploads.join_results(&job.namespace, &layers, has_slots, keep).await?.root);
     }
     let mut parts = Vec::new();
-    for stored in outputs {
+    for (folder, stored) in outputs {
         let origin = PartOrigin::Tree { root: stored.root, path: "".into() };
-        parts.push(Part { name: (*stored.output.slot).into(), origin });
+        parts.push(Part { name: (*folder).into(), origin });
     }
     Ok(uploads.compose(&job.namespace, parts, keep).await?.root)
 }

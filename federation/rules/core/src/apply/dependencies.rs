@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use muster_model::{
-    Answer, Dependency, DependencyStage, Event, EventSeverity, FinishReason, Gathered, InputFiles, JobInput,
-    JobPhase, JobSpec, Key, MissingOutputs, Object, Rejection, Status, Until, kinds, mutant,
+    Added, Answer, Dependency, DependencyStage, Event, EventSeverity, FinishReason, Gathered, InputFiles,
+    JobInput, JobPhase, JobSpec, Key, MissingOutputs, Object, Rejection, ResultPart, Status, Until, kinds,
+    mutant,
 };
 
 use super::Step;
+use super::resumes::has_kept_files;
 
 /// The effect of a job's state on one dependency.
 enum Ruling {
@@ -39,8 +41,31 @@ impl Step<'_> {
             }
             dependency.job = awaited.key.clone();
             dependency.uid = awaited.meta.uid;
+            let series = awaited.job().map(|job| job.spec.series()).unwrap_or_default();
+            if dependency.input.is_some() && series.last().is_some_and(|retry| !retry.indexes.is_empty()) {
+                dependency.series = Added(series.to_vec());
+            }
         }
         Ok(())
+    }
+
+    /// Gives a new retry its uid in its series, and tells the Jobs before it its name.
+    pub(super) fn join_series(&mut self, retry: &mut Object) {
+        let Status::Job(job) = &mut retry.status else { return };
+        if job.spec.series().is_empty() {
+            return;
+        }
+        let series = &mut Arc::make_mut(&mut job.spec).chain_mut().series.0;
+        let Some((own, earlier)) = series.split_last_mut() else { return };
+        own.uid = retry.meta.uid;
+        for failed in earlier {
+            let Some(object) = self.state.load(&failed.job).filter(|it| it.meta.uid == failed.uid) else {
+                continue;
+            };
+            self.change_job(&object, |job| {
+                Arc::make_mut(&mut job.spec).chain_mut().last_retry = Added(Arc::clone(&retry.key.name));
+            });
+        }
     }
 
     /// Returns the job with this key. For a missing Job, the only other job of its name counts.
@@ -113,7 +138,9 @@ impl Step<'_> {
         let JobPhase::Finished(finish) = &job.phase else { return Ruling::Waits };
         match (dependency.until, &finish.failure) {
             (Until::Success, Some(why)) if !mutant!(failures_release_waiters) => {
-                Ruling::Broken(format!("has failed with {}", why.reason))
+                let retry = awaited.as_ref().and_then(|failed| self.state.last_retry_of(failed));
+                let advice = retry.map(|retry| format!("; name its retry, job/{}", retry.name));
+                Ruling::Broken(format!("has failed with {}{}", why.reason, advice.unwrap_or_default()))
             }
             (Until::Failure, None) => Ruling::Broken("has completed".to_owned()),
             _ => self.rule_on_outputs(dependency, &job.spec, &job.missing_outputs),
@@ -131,9 +158,14 @@ impl Step<'_> {
         if !missing.is_empty() && !mutant!(unstored_outputs_are_not_awaited) {
             return Ruling::Waits;
         }
-        let outputs = self.state.final_outputs(&dependency.job, dependency.uid);
-        if outputs.is_empty() || dependency.path.is_set() {
-            match self.state.result_layers(&dependency.job, dependency.uid, &dependency.path) {
+        let outputs =
+            Vec::from_iter(self.state.outputs_for(dependency).into_iter().map(|(_, stored)| stored));
+        let reads_outputs = !outputs.is_empty() && !dependency.path.is_set();
+        if let Some(ruling) = self.rule_on_inherited(dependency, reads_outputs) {
+            return ruling;
+        }
+        if !reads_outputs {
+            match self.state.layers_for(dependency) {
                 Err(phrase) => return Ruling::Broken(phrase),
                 Ok(layers) if !layers.is_empty() => return Ruling::Gathers,
                 Ok(_) if dependency.path.is_set() => {
@@ -149,9 +181,23 @@ impl Step<'_> {
             [] => Ruling::Broken(
                 "has no stored outputs; it wrote none to $MUSTER_OUTPUT, or they have expired".to_owned(),
             ),
-            [only] => Ruling::Met(Some(only.as_input(name, !spec.has_one_pod()))),
+            [only] if !dependency.series.is_set() => {
+                Ruling::Met(Some(only.as_input(name, !spec.has_one_pod())))
+            }
             _ => Ruling::Gathers,
         }
+    }
+
+    /// Returns a ruling if the store lacks results of the Jobs before a retry.
+    fn rule_on_inherited(&self, dependency: &Dependency, reads_outputs: bool) -> Option<Ruling> {
+        let parts = ResultPart::inherited_in(&dependency.series);
+        for part in &parts {
+            let earlier = self.state.load(part.job).filter(|object| object.meta.uid == part.uid);
+            if earlier.as_ref().and_then(|object| object.job()).is_some_and(has_kept_files) {
+                return Some(Ruling::Waits);
+            }
+        }
+        self.state.gap_in(&parts, reads_outputs).map(Ruling::Broken)
     }
 
     /// Gives the joined outputs of a job to those that wait for them.

@@ -62,6 +62,7 @@ impl Step<'_> {
         self.link_tree(None, &object)?;
         self.provide_inputs(&mut object)?;
         self.inherit_checkpoints(&mut object);
+        self.join_series(&mut object);
         self.avoid_checkpoint_folder_of_namesake(&mut object);
         let object = self.store(object);
         self.tell_created_job(&object);
@@ -151,6 +152,9 @@ impl Step<'_> {
                     "jobs are on this cluster: cordon it and wait for them, or declare it lost, then delete it",
                 )
             }
+            Status::Dataset(_) if self.state.run_holding_dataset(&object.key).is_some() => forbid(
+                "a running pipeline reads these files; wait for its end, or use `muster pipeline stop`",
+            ),
             Status::Dataset(_) if self.is_read_input(object) => {
                 forbid("an unfinished job reads these files; the dataset goes by itself after that job")
             }

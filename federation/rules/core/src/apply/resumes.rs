@@ -119,7 +119,7 @@ fn required_source(heir: &Object) -> Option<Key> {
     if is_optional { None } else { source_of(heir) }
 }
 
-fn has_kept_files(job: &Job) -> bool {
+pub(super) fn has_kept_files(job: &Job) -> bool {
     job.missing_outputs.iter().any(|record| record.unstored.kept > 0)
 }
 

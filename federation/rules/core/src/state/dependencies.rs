@@ -82,7 +82,7 @@ impl State {
             purpose => purpose.and_then(TreePurpose::pod).map(|pod| pod.job_uid),
         };
         let waiters = job.into_iter().flat_map(|job| self.waiters_of(job)).filter_map(|key| self.get(key));
-        let reads = move |it: &Dependency| Some(it.uid) == job && it.input.is_some();
+        let reads = move |it: &Dependency| it.uids().any(|uid| Some(uid) == job) && it.input.is_some();
         waiters.map(|waiter| &**waiter).filter(move |waiter| waiter.awaited_jobs().any(reads))
     }
 }

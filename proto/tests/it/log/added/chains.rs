@@ -25,6 +25,7 @@ fn chain_of_a_job() {
         inputs: vec![input],
         output_bytes: 3,
         readers: vec![Arc::default()],
+        ..Chain::default()
     };
     check_spec(
         Spec::Job(Arc::new(spec)),
@@ -59,5 +60,29 @@ fn joined_outputs() {
             0000051220010101010101010101010101010101010101010101010101010101
             01010101011a0466756c6c
         "#]],
+    );
+}
+
+#[test]
+fn series_of_a_retry() {
+    let series = Added(vec![SeriesJob { job: Key::job("a", "b"), uid: uid(6), indexes: "1,3".into() }]);
+    let after =
+        vec![Dependency { series: series.clone(), ..Dependency::new(Key::job("a", "b"), Until::Success) }];
+    let mut spec = JobSpec::default();
+    *spec.chain_mut() = Chain { after, series, last_retry: Added("c".into()), ..Chain::default() };
+    check_spec(
+        Spec::Job(Arc::new(spec)),
+        level::RETRY_SERIES,
+        &expect![[r#"
+        08011088d2b9c49f3420478a01f9010a1d0a0c6a6f62732e6578616d706c6512
+        067465616d2d611a05747261696e12a7019201a301120408011001180630b0ea
+        0142020a005200f2068d01b21d89010a570a120a0a6a6f62732e626174636812
+        01611a0162121000000000000000000000000000000000180128013a2b0a120a
+        0a6a6f62732e62617463681201611a016212100a1b2c3d000040008000000000
+        0000061a03312c332a2b0a120a0a6a6f62732e62617463681201611a01621210
+        0a1b2c3d0000400080000000000000061a03312c33320163180322003a036164
+        614210feed00000000000000000000000000028201120a100a1b2c3d00004000
+        8000000000000005
+    "#]],
     );
 }

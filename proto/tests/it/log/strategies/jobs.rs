@@ -140,6 +140,7 @@ fn delegation() -> Of<Delegation> {
 }
 
 fn chain() -> Of<Chain> {
+    let series = || vec(each!(SeriesJob { job: key(), uid: uid(), indexes: text() }), 0..3).prop_map(Added);
     let dependency = each!(Dependency {
         job: key(),
         uid: uid(),
@@ -147,6 +148,7 @@ fn chain() -> Of<Chain> {
         input: option::of(text()),
         stage: one_of![DependencyStage::Open, DependencyStage::Gathering, DependencyStage::Met],
         path: text().prop_map(Added),
+        series: series(),
     });
     let files = each!(InputFiles { tree: text(), bytes: any::<u64>() });
     let input =
@@ -157,7 +159,9 @@ fn chain() -> Of<Chain> {
         after: vec(dependency, 0..3),
         inputs: vec(input, 0..3),
         output_bytes: any::<u64>(),
-        readers: vec(reader, 0..2)
+        readers: vec(reader, 0..2),
+        series: series(),
+        last_retry: text().prop_map(Added)
     })
 }
 
@@ -315,6 +319,7 @@ pub fn job() -> Of<Job> {
         priority: any::<i32>(),
         saved_work: option::of(duration()),
         arrival: any::<u64>().prop_map(|revision| Added(Revision(revision))),
+        images: vec(super::trees::image_digest(), 0..2).prop_map(Added),
         missing_outputs: vec(super::trees::missing_outputs(), 0..2),
         faults: option::of(super::health::job_faults().prop_map(Arc::new)),
         checkpoints: option::of(super::checkpoints::record().prop_map(std::sync::Arc::new)),

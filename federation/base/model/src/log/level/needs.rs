@@ -28,6 +28,7 @@ pub fn level_of(command: &Command) -> u32 {
         Command::Put(put) if put.key.is(kinds::LOGIN_CODE) => GPU_USE,
         Command::Put(put) if put.key.is(kinds::REPLICAS) => REPLICA_CHANGES,
         Command::Put(put) if put.key.is(kinds::GATEWAY) => GATEWAYS,
+        Command::Put(put) if put.key.is(kinds::HOLD) => PIPELINE_HOLDS,
         Command::Put(put) if kinds::PIPELINES.iter().any(|kind| put.key.is(kind)) => PIPELINES,
         Command::Put(put) if kinds::LANGUAGE_MODELS.iter().any(|kind| put.key.is(kind)) => LANGUAGE_MODELS,
         Command::Put(put) => level_of_spec(&put.spec),
@@ -44,10 +45,8 @@ pub fn level_of(command: &Command) -> u32 {
         Command::DeclareJobLost(_) => SILENCE,
         Command::Reprice(_) => LIVE_COSTS,
         Command::Tree(command) => level_of_tree(command),
-        Command::Model(command) => match &command.step {
-            ModelStep::Register(new) if new.content.pipeline_run.is_set() => PIPELINES,
-            _ => MODELS,
-        },
+        Command::Model(command) => level_of_model(&command.step),
+        Command::ReportImages(_) => PROVENANCE,
         Command::JudgeNode(_) => NODE_HEALTH,
         Command::Join(join) => level_of_member(&join.spec),
         Command::Adopt(adopt) => level_of_adoption(adopt),
@@ -191,6 +190,12 @@ fn level_of_tree(command: &TreeCommand) -> u32 {
     }
 }
 
+fn level_of_model(step: &ModelStep) -> u32 {
+    let ModelStep::Register(new) = step else { return MODELS };
+    let has_provenance = new.content.lineage.as_ref().is_some_and(|lineage| lineage.provenance.is_set());
+    highest([(has_provenance, PROVENANCE), (new.content.pipeline_run.is_set(), PIPELINES)]).max(MODELS)
+}
+
 fn level_of_idle(step: &IdleStep) -> u32 {
     match step {
         IdleStep::Suspend(put) => level_of_spec(&put.spec).max(GPU_USE),
@@ -298,6 +303,7 @@ fn level_of_job(spec: &JobSpec) -> u32 {
         (spec.constraints.demands.batch.is_set(), BATCH_SCRIPTS),
         (spec.constraints.image.is_set(), IMAGES),
         (!spec.constraints.is_empty(), CONSTRAINTS),
+        (spec.rules.chain.as_ref().is_some_and(|chain| chain.has_retries()), RETRY_SERIES),
         (spec.rules.chain.is_some(), DEPENDENCIES),
         (spec.rules.sizes.is_some(), GANG_SIZES),
         (spec.rules.delegation.is_some(), HUB_ACCESS),

@@ -19,8 +19,7 @@ pub async fn fetch(api: &Api, name: &JobName, folder: &Path) -> Result<(), Failu
     items.dedup_by_key(|item| item.slot);
     if items.is_empty() {
         return Err(Failure::negative(format!(
-            "job {} has no checkpoint; see `muster why {}`",
-            name.name,
+            "{name} has no checkpoint; see `muster why {}`",
             name.arguments()
         )));
     }

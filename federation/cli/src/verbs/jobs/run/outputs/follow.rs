@@ -27,7 +27,7 @@ impl Mirrors {
     /// Returns when the job has ended. Only errors of the local folder end it sooner.
     pub async fn follow(&mut self, job: &mut TrackedJob, folder: &Path) -> anyhow::Result<()> {
         std::fs::create_dir_all(folder).with_context(|| format!("--to {}", folder.display()))?;
-        warn(&format!("keeping {} up to date until job {} ends", folder.display(), job.name.name));
+        warn(&format!("keeping {} up to date until {} ends", folder.display(), job.name));
         let mut failures = BTreeMap::new();
         while job.refresh().await?.is_none() {
             let until = Instant::now() + ROUND;

@@ -74,8 +74,7 @@ impl Outputs {
         }
         check_outputs(name, job)?;
         Err(Failure::negative(format!(
-            "--index: job {} has no outputs for {missing}; `muster outputs {} --list` shows those that are stored",
-            name.name,
+            "--index: {name} has no outputs for {missing}; `muster outputs {} --list` shows those that are stored",
             name.arguments()
         )))
     }

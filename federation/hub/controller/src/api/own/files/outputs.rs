@@ -3,13 +3,13 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use muster_api::files::{OutputList, PodOutput, PodPart, StoredTree};
+use muster_api::files::{InheritedOutputs, OutputList, PodOutput, PodPart, StoredTree};
 use muster_api::jobs::JobQuery;
 use muster_api::routes;
 use muster_core::State;
 use muster_kubeapi::access::Action;
 use muster_kubeapi::status::{Reason, Status};
-use muster_model::{ExtraPart, Key, Output, TreePurpose, Uid, kinds};
+use muster_model::{ExtraFiles, ExtraPart, Key, Output, ResultPart, TreePurpose, Uid, kinds};
 
 use super::checkpoints;
 use super::trees::describe;
@@ -43,20 +43,47 @@ pub async fn list(call: &Call, namespace: &str, name: &str) -> Answered {
     let mut extras: Vec<_> = state.extras_of(&job).collect();
     extras.sort_by_key(|(_, extra)| (Reverse(extra.output.order()), extra.part));
     for (object, extra) in extras {
-        let part = match extra.part {
-            ExtraPart::Log => PodPart::Log,
-            ExtraPart::Named => PodPart::Named,
-            ExtraPart::Files => PodPart::Files,
-        };
-        list.extras.push(PodOutput {
-            part: Some(part),
-            ..item(&extra.output, describe(store_call.store, object).await?)
-        });
+        list.extras.push(extra_item(extra, describe(store_call.store, object).await?));
     }
     let mut finals = state.checkpoints_of(&job);
     finals.retain(|(_, checkpoint)| checkpoint.final_place.is_set() && checkpoint.writer.job_uid == uid);
     list.checkpoints = checkpoints::listed(&store_call, finals).await?.items;
+    list.inherited = inherited(&store_call, &job).await?;
     respond::answer(&routes::OUTPUTS, &list)
+}
+
+/// Lists the results that a retry takes over from the Jobs before it.
+async fn inherited(call: &StoreCall<'_>, retry: &Key) -> Result<Option<InheritedOutputs>, Status> {
+    let state = &*call.state;
+    let object = state.load(retry);
+    let Some(job) = object.as_ref().and_then(|object| object.job()) else { return Ok(None) };
+    let parts = ResultPart::inherited_in(job.spec.series());
+    let mut list = InheritedOutputs { gap: state.gap_in(&parts, false), ..InheritedOutputs::default() };
+    for part in &parts {
+        for stored in state.final_outputs(part.job, part.uid) {
+            let Some((slot, object)) = part.place_of(&stored.output.slot).zip(state.get(stored.tree)) else {
+                continue;
+            };
+            let tree = describe(call.store, object).await?;
+            list.items.push(PodOutput { slot: slot.to_string(), ..item(stored.output, tree) });
+        }
+        let mut extras: Vec<_> = state.extras_of(part.job).collect();
+        extras.retain(|(_, extra)| extra.output.job_uid == part.uid && extra.output.exit_code == Some(0));
+        for (object, extra) in extras {
+            let Some(slot) = part.place_of(&extra.output.slot) else { continue };
+            let tree = describe(call.store, object).await?;
+            list.extras.push(PodOutput { slot: slot.to_string(), ..extra_item(extra, tree) });
+        }
+        let mut saved = state.checkpoints_of(part.job);
+        saved.retain(|(_, checkpoint)| checkpoint.writer.job_uid == part.uid);
+        for mut checkpoint in checkpoints::listed(call, saved).await?.items {
+            let Some(place) = &mut checkpoint.final_place else { continue };
+            let Some(slot) = part.place_of(&place.slot) else { continue };
+            place.slot = slot.to_string();
+            list.checkpoints.push(checkpoint);
+        }
+    }
+    Ok((!parts.is_empty()).then_some(list))
 }
 
 /// Returns the job with a name, or else the last deleted one that has outputs.
@@ -73,6 +100,15 @@ pub fn newest_job(call: &Call, state: &State, namespace: &str, name: &str) -> Re
             format!("the namespace {namespace} has no job {name:?}, and no outputs of one"),
         )
     })
+}
+
+fn extra_item(extra: &ExtraFiles, tree: StoredTree) -> PodOutput {
+    let part = match extra.part {
+        ExtraPart::Log => PodPart::Log,
+        ExtraPart::Named => PodPart::Named,
+        ExtraPart::Files => PodPart::Files,
+    };
+    PodOutput { part: Some(part), ..item(&extra.output, tree) }
 }
 
 fn item(output: &Output, tree: StoredTree) -> PodOutput {
@@ -94,7 +130,7 @@ fn item(output: &Output, tree: StoredTree) -> PodOutput {
 }
 
 /// Returns the uid of the job, or of the last deleted one that has outputs. Epochs grow across all jobs.
-fn newest_uid(state: &State, job: &Key) -> Option<Uid> {
+pub fn newest_uid(state: &State, job: &Key) -> Option<Uid> {
     if let Some(object) = state.load(job) {
         return Some(object.meta.uid);
     }
