@@ -70,14 +70,14 @@ class Job:
             if status.state == "Waiting" and explain_at < deadline:
                 status = self._await(explain_at, look_only=False)
                 if status.state == "Waiting":
-                    log.warning("muster: job %s has not started: %s", self.name, status.message)
+                    log.warning("muster: job/%s has not started: %s", self.name, status.message)
             if not status.has_ended and time.monotonic() < deadline:
                 status = self._await(deadline, look_only=False)
         except KeyboardInterrupt:
-            log.warning("muster: job %s keeps running; muster.%r.cancel() stops it", self.name, self)
+            log.warning("muster: job/%s keeps running; muster.%r.cancel() stops it", self.name, self)
             raise
         if not status.has_ended:
-            raise TimeoutError(f"job {self.name} has not ended after {timeout} s: {status.message}")
+            raise TimeoutError(f"job/{self.name} has not ended after {timeout} s: {status.message}")
         if check and status.error is not None:
             advice = f"\nmuster.{self!r}.logs() has its output" if status.state == "Failed" else ""
             raise JobFailedError(status.error + advice, status)
@@ -90,7 +90,7 @@ class Job:
         if index is not None:
             pods = {row.index: row.pod for row in self.status().indexes}
             if pods.get(index) is None:
-                raise NotFoundError(f"job {self.name} has no pod for index {index}; see status().indexes")
+                raise NotFoundError(f"job/{self.name} has no pod for index {index}; see status().indexes")
             source = f"pod/{pods[index]}"
         limit = [] if tail is None else [f"--tail={tail}"]
         return call(["logs", source, *limit, *flags(self.hub)])
@@ -102,9 +102,9 @@ class Job:
         """
         status = self.status()
         if status.state == "Deleted":
-            raise NotFoundError(f"job {self.name} was deleted; outputs() still fetches its files")
+            raise NotFoundError(f"job/{self.name} was deleted; outputs() still fetches its files")
         if not status.has_ended:
-            raise MusterError(f"job {self.name} has not ended; call wait() first, or status() for the indexes so far")
+            raise MusterError(f"job/{self.name} has not ended; call wait() first, or status() for the indexes so far")
         by_index = {row.index: _metrics(row, status) for row in status.indexes}
         if status.is_array:
             return by_index
@@ -173,7 +173,7 @@ class Job:
         if error is not None and not is_answer and not _is_not_found(error):
             raise error
         if report.get("uid") != self.uid:
-            message = f"job {self.name} was deleted"
+            message = f"job/{self.name} was deleted"
             return Status(self.name, "Deleted", message, error=message)
         return read_status(report)
 
@@ -184,7 +184,7 @@ class Job:
     def _refuse_successor(self) -> None:
         """Commands take names, so they would answer with the results of a newer job."""
         if self._current_uid() not in (self.uid, None):
-            raise NotFoundError(f"job {self.name} was replaced; muster.{self!r} returns the new one")
+            raise NotFoundError(f"job/{self.name} was replaced; muster.{self!r} returns the new one")
 
 
 def run(command: Sequence[StrPath] = (), **options: Unpack[RunOptions]) -> Job:

@@ -19,7 +19,7 @@ spec:
   transformer:
     containers: [{name: kserve-container, image: "python:3", command: [python3, $DAILY/small_model.py]}]
 END
-prints "$TEAM/net" muster plan -f net.yaml
+prints pod/net muster plan -f net.yaml
 kubectl apply -f net.yaml
 eventually prints '^OLD .* 200$' call "$TEAM/net/"
 

@@ -29,7 +29,7 @@ closed_partitions_are_named() {
     eventually slurm_id closed >/dev/null
     scontrol update partition=gpu state=down
     eventually prints 'its partition is down' muster why closed
-    prints '^default/closed: Granted' muster why closed
+    prints '^job/closed: Granted' muster why closed
     scancel "$FILLER"
     muster delete job closed
     eventually scontrol delete partition=gpu

@@ -165,7 +165,7 @@ async fn ctrl_c_asks_whether_to_stop_the_job() {
         let mut terminal = Terminal::start(&federation, &line);
         terminal.shows("working").await;
         terminal.press("\x03");
-        terminal.shows(&format!("Stop job {name}? [y/N]")).await;
+        terminal.shows(&format!("Stop job/{name}? [y/N]")).await;
         terminal.press(answer);
         assert_eq!(terminal.code().await, Some(130));
     }

@@ -59,7 +59,7 @@ class _Batch:
             return False
         if self.store_deadline is None:
             self.store_deadline = time.monotonic() + _STORE_SECONDS
-            log.warning("muster: waiting ten minutes for results of job %s: %s", self.job.name, self.progress.unstored)
+            log.warning("muster: waiting ten minutes for results of job/%s: %s", self.job.name, self.progress.unstored)
         return time.monotonic() < self.store_deadline
 
 
@@ -277,7 +277,7 @@ class Dispatcher:
             self._changed.set()
         if progress.end is not None:
             for index, task in batch.tasks.items():
-                task.settle([], PodError(f"index {index} of job {batch.job.name} has no result: {progress.end}"))
+                task.settle([], PodError(f"index {index} of job/{batch.job.name} has no result: {progress.end}"))
             batch.tasks.clear()
 
     def _trim(self, batch: _Batch) -> None:
@@ -301,7 +301,7 @@ class Dispatcher:
             return
         batch.is_explained = True
         with contextlib.suppress(MusterError):
-            log.warning("muster: job %s has not started yet: %s", batch.job.name, batch.job.status().message)
+            log.warning("muster: job/%s has not started yet: %s", batch.job.name, batch.job.status().message)
 
     def _delete_unwanted(self) -> None:
         """The hub cannot cancel one index. So a queued Job is deleted whole, and its other tasks are sent again."""

@@ -50,7 +50,7 @@ class Ended:
     has_succeeded: bool
 
     def __str__(self) -> str:
-        return f"index {self.index} of job {self.job.name}"
+        return f"index {self.index} of job/{self.job.name}"
 
 
 class Collector:
@@ -210,4 +210,4 @@ def _cause(status: dict[str, Any]) -> str:
 
 
 def _see_why(pod: Ended) -> str:
-    return f"see `muster why {pod.job.namespace}/{pod.job.name}`"
+    return f"see `muster why job/{pod.job.name} -n {pod.job.namespace}`"

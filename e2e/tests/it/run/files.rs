@@ -221,7 +221,7 @@ async fn earlier_pods_and_jobs_keep_their_outputs_but_not_their_working_folders(
     fs::write(folder.path().join("code/twice.sh"), script).unwrap();
     let flags = format!("--name work --array 1 --retries 1 --workdir {here}/code --output {here}/last");
     let said = muster(&federation, &format!("run {flags} -- sh twice.sh"), 0).await.err;
-    assert!(said.contains("`muster outputs default/work --earlier` fetches them"), "{said}");
+    assert!(said.contains("`muster outputs job/work -n default --earlier` fetches them"), "{said}");
     assert_eq!(contents(&folder.path().join("last"), "item"), ["late\n"]);
     muster(&federation, &format!("outputs work --earlier --to {here}/earlier"), 0).await;
     assert_eq!(contents(&folder.path().join("earlier"), "item"), ["early\n"]);

@@ -101,7 +101,7 @@ async fn streams_outlast_their_tokens(shell: &Terminal) {
     // The pod may end before the command reports its own end.
     let user = kubeconfig(shell, "exec", json!({"command": "./login", "args": ["1h"]}));
     shell.ok(&user, "muster exec job/slow -- touch released || true", "").await;
-    let hint = "`muster outputs default/slow` fetches its outputs";
+    let hint = "`muster outputs job/slow -n default` fetches its outputs";
     assert_eq!(output_of(run).await, format!("job/slow created\nstarted\nfinished\n{hint}\n"));
     let followed = output_of(logs).await;
     assert!(

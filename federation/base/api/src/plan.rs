@@ -21,6 +21,8 @@ pub struct PlacementReview {
 pub struct JobPlan {
     /// `NAMESPACE/NAME`.
     pub job: String,
+    /// The job's kind, such as `Job` or `Pod`.
+    pub kind: String,
     /// When the job can start: `now`, `wait` or `never`.
     pub verdict: Verdict,
     pub summary: String,

@@ -142,12 +142,12 @@ pub async fn run_example(layout: &Layout, talk: bool) -> anyhow::Result<()> {
         let path = format!("/apis/batch/v1/namespaces/default/jobs/{name}");
         let done = tokio::time::timeout(EXAMPLE_TIMEOUT, finished(&api, &path)).await;
         let job =
-            done.with_context(|| format!("job {name} did not end within 60 s; see `muster why {name}`"))??;
+            done.with_context(|| format!("job/{name} did not end within 60 s; see `muster why {name}`"))??;
         if talk {
             let conditions = job["status"]["conditions"].as_array().cloned().unwrap_or_default();
             let placed = conditions.iter().find(|condition| condition["type"] == "Placed");
             let how = placed.and_then(|placed| placed["message"].as_str()).unwrap_or("done");
-            crate::verbs::print::screen::say(&format!("job {name}: {how}"));
+            crate::verbs::print::screen::say(&format!("job/{name}: {how}"));
         }
     }
     Ok(())

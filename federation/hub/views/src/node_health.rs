@@ -96,8 +96,8 @@ fn check(state: &State, member: &Object, record: &NodeRecord, now: TimeMs) -> Op
     let Some(due) = record.check_due else { return record.passed.map(|at| format!("passed at {at}")) };
     let key = record.check_job(&MemberName::new(&*member.key.name))?;
     Some(match state.get(&key).map(|job| job.attempt()) {
-        Some(Some(_)) => format!("runs as job {}/{}", key.namespace, key.name),
-        Some(None) => format!("waits; `muster why {}/{}` says for what", key.namespace, key.name),
+        Some(Some(_)) => format!("runs as job/{} in {}", key.name, key.namespace),
+        Some(None) => format!("waits; `muster why job/{} -n {}` says for what", key.name, key.namespace),
         None if due > now => format!("runs again at {due}"),
         None => "runs when the Node is free".to_owned(),
     })

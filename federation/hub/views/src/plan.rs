@@ -16,6 +16,7 @@ pub fn plan_of(state: &State, report: &PlacementReport, job: &Document, now: Tim
     let terms = terms(report, job);
     JobPlan {
         job: format!("{}/{}", report.job.namespace, report.job.name),
+        kind: report.job.work().unwrap_or_default().1.to_owned(),
         verdict: report.verdict.as_str().into(),
         summary: report.summary(),
         chosen: report.chosen.as_ref().map(ToString::to_string),

@@ -43,14 +43,12 @@ async fn job(api: &Api, job: &JobName, yes: bool) -> anyhow::Result<Exit> {
     let why = api.call(&routes::EXPLAIN_JOB).name(&job.namespace).name(name).query(query).ask().await?;
     let Some(attempt) = &why.attempt else {
         let summary = harmless(&why.summary);
-        return Err(Failure::negative(format!("{name} has no attempt to declare lost: {summary}")).into());
+        return Err(Failure::negative(format!("{job} has no attempt to declare lost: {summary}")).into());
     };
     let member = harmless(&attempt.cluster);
     let epoch = attempt.epoch.parse().context("the epoch in the hub's answer")?;
     ask::sure(
-        &format!(
-            "Declare {name} lost? It will start again; if it still runs on {member}, it will run twice."
-        ),
+        &format!("Declare {job} lost? It will start again; if it still runs on {member}, it will run twice."),
         yes,
     )?;
     let query = AttemptQuery { kind: Some(kind.to_owned()), epoch: Some(epoch) };

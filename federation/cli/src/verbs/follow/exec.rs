@@ -148,7 +148,7 @@ pub async fn pod(api: &Api, what: &str) -> Result<String, Failure> {
     Err(match crate::verbs::requests::warnings::joined(&api.request(Method::GET, &job, None).await?) {
         Some(silence) => Failure::unreachable(silence),
         None => Failure::negative(format!(
-            "job {name} has no running pod; `muster why {}` says why, `muster get pods` shows all",
+            "{0} has no running pod; `muster why {0}` says why, `muster get pods` shows all",
             work.reference(name)
         )),
     })

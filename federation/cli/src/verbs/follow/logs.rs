@@ -218,7 +218,7 @@ async fn job(api: &Api, part: &LogPart, kind: WorkKind, name: &str, prefix: Pref
     if reply.status == StatusCode::NOT_FOUND {
         let stored = StoredLogs::of_deleted(api, &whole_name).await;
         if !stored.is_empty() {
-            warn(&format!("muster: job {name} was deleted; this is its stored log"));
+            warn(&format!("muster: {whole_name} was deleted; this is its stored log"));
             return stored.print(api, part, prefix).await.map(|()| Exit::Done);
         }
     }
@@ -239,7 +239,7 @@ async fn job(api: &Api, part: &LogPart, kind: WorkKind, name: &str, prefix: Pref
     let is_set = kind != WORK[0];
     if prefix == Prefix::Rank && !is_set && job["spec"]["completionMode"] != "Indexed" {
         let hint =
-            format!("job {name} has no ranks: its completionMode is not Indexed; leave --all-ranks out");
+            format!("{whole_name} has no ranks: its completionMode is not Indexed; leave --all-ranks out");
         return Err(Failure::negative(hint).into());
     }
     let several = is_set
@@ -250,14 +250,14 @@ async fn job(api: &Api, part: &LogPart, kind: WorkKind, name: &str, prefix: Pref
     let mut pods = pods(api, part, uid).await?;
     if pods.is_empty() && has_ended {
         return Err(Failure::negative(format!(
-            "job {name} has ended, and no member or store has a log of it"
+            "{whole_name} has ended, and no member or store has a log of it"
         ))
         .into());
     }
     if pods.is_empty() {
         let job = kind.reference(name);
         let hint =
-            format!("job {name} has no pods yet; `muster why {job}` says why, `muster logs -f {job}` waits");
+            format!("{job} has no pods yet; `muster why {job}` says why, `muster logs -f {job}` waits");
         return Err(Failure::negative(hint).into());
     }
     if prefix == Prefix::Rank {

@@ -77,7 +77,7 @@ impl TrackedJob {
     /// Returns a failure unless the job is complete. Conditions have Kubernetes' wording, so the cause comes from the hub's
     /// explanation if there is one.
     pub async fn check(&self, outcome: &Outcome) -> Result<(), Failure> {
-        let name = &self.name.name;
+        let name = &self.name;
         match outcome {
             Outcome::Complete => Ok(()),
             Outcome::Failed(message) => {
@@ -90,11 +90,9 @@ impl TrackedJob {
                         &super::interruptions::first_failure(&self.api, &self.name.namespace, &failed).await,
                     );
                 }
-                Err(Failure::negative(format!("job {name} failed: {cause}")))
+                Err(Failure::negative(format!("{name} failed: {cause}")))
             }
-            Outcome::Deleted => {
-                Err(Failure::negative(format!("job {name} was deleted before its end was seen")))
-            }
+            Outcome::Deleted => Err(Failure::negative(format!("{name} was deleted before its end was seen"))),
         }
     }
 
@@ -108,7 +106,7 @@ impl TrackedJob {
                 answer => return answer,
             };
             if started.elapsed() > OUTAGE_MAX {
-                return Err(failure.about(&format!("job {} was not stopped", self.name.name)));
+                return Err(failure.about(&format!("{} was not stopped", self.name)));
             }
             tokio::time::sleep(POLL).await;
         }
@@ -172,7 +170,7 @@ pub fn check_outputs(name: &JobName, job: &Value) -> Result<(), Failure> {
     } else {
         "run those pods again".to_owned()
     };
-    Err(Failure::negative(format!("job {}: not all of its outputs are stored: {message}; {next}", name.name)))
+    Err(Failure::negative(format!("{name}: not all of its outputs are stored: {message}; {next}")))
 }
 
 /// Describes a failure by the object alone, which is all that remains of a deleted job.

@@ -97,10 +97,10 @@ async fn await_job(job: &mut TrackedJob, limit: Duration) -> anyhow::Result<Exit
     let shown = tokio::time::timeout(limit, show_progress(job)).await.ok().transpose()?;
     // The time may run out after the job's end was read.
     let Some(outcome) = shown.or_else(|| outcome(&job.object)) else {
-        let name = &job.name.name;
+        let name = &job.name;
         let seconds = limit.as_secs();
         let arguments = job.name.arguments();
-        let reason = format!("job {name} has not ended after {seconds} s; see `muster why {arguments}`");
+        let reason = format!("{name} has not ended after {seconds} s; see `muster why {arguments}`");
         return Err(Failure::negative(reason).into());
     };
     if keeps_files(&job.object)
@@ -129,7 +129,7 @@ pub async fn show_progress(job: &mut TrackedJob) -> Result<Outcome, Failure> {
         let progress = Progress::of(&job.object, &explanation);
         if let Some(outcome) = outcome {
             bar.finish_and_clear();
-            say(&format!("job {}: {}", job.name.name, progress.summary()));
+            say(&format!("{}: {}", job.name, progress.summary()));
             return Ok(outcome);
         }
         let (headline, details) = (progress.headline(jiff::Timestamp::now()), progress.details());

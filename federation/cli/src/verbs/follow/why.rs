@@ -95,7 +95,8 @@ fn with_advice(failure: Failure, reference: &str) -> Failure {
 }
 
 fn render(answer: &Explanation, paint: Paint) -> String {
-    let name = paint.tone(Tone::Strong, &harmless(&answer.job));
+    let name = JobName::answered(&answer.job, &answer.kind);
+    let name = paint.tone(Tone::Strong, &harmless(&name.to_string()));
     let mut out =
         format!("{name}: {}: {}\n", paint.word(&harmless(answer.phase.as_str())), harmless(&answer.summary));
     let facts = facts(answer, paint);
@@ -208,7 +209,7 @@ mod tests {
             "smallestFix": "a: ask for 2 GPUs", "position": 3}),
         );
         expect![[r#"
-            default/train: Queued: no cluster can take it now; a: full
+            job/train: Queued: no cluster can take it now; a: full
 
             Position:       3, 2 jobs are ahead
             Smallest fix:   a: ask for 2 GPUs
@@ -229,7 +230,7 @@ mod tests {
             ]}),
         );
         expect![[r#"
-            a/b: Running: runs on a
+            job/b: Running: runs on a
 
             CLUSTER   PODS   LAYER        EVIDENCE
             a         3      scheduling   Unschedulable: 0/1 nodes
@@ -246,7 +247,7 @@ mod tests {
         );
         assert_eq!(
             render(&answer, Paint::default()),
-            "default/train: Running: runs on a since 10:00: cheapest\n"
+            "job/train: Running: runs on a since 10:00: cheapest\n"
         );
     }
 }

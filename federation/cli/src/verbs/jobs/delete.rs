@@ -17,7 +17,7 @@ use crate::exit::{Exit, Failure};
 use crate::verbs::follow::logs::parse_duration;
 use crate::verbs::follow::terminal::is_terminal;
 use crate::verbs::follow::tracked_job::{missing_outputs, outcome};
-use crate::verbs::input::pick::{Pick, WorkKind};
+use crate::verbs::input::pick::{Pick, WorkKind, for_reader};
 use crate::verbs::input::{ask, documents};
 use crate::verbs::print::screen::{harmless, warn};
 use crate::verbs::requests::batch::{self, Progress};
@@ -218,7 +218,7 @@ pub async fn ask_about_outputs(api: &Api, doomed: &[Doomed], yes: bool) -> Resul
                 continue;
             }
             let fact = format!(
-                "Job {name} has outputs that only its member has; they are lost unless the store gets room for them in time."
+                "job/{name} has outputs that only its member has; they are lost unless the store gets room for them in time."
             );
             if is_terminal() || job["metadata"]["annotations"][annotation::KEEP].is_string() {
                 ask::sure(&format!("{fact} Delete it?"), false)?;
@@ -261,7 +261,7 @@ impl Deletion {
             return Ok(String::new());
         }
         let name = format!("{}/{}", doomed.kind.qualified(), doomed.name);
-        let line = self.word.map_or(format!("{name}\n"), |word| format!("{name} {word}\n"));
+        let line = self.word.map_or(format!("{name}\n"), |word| format!("{} {word}\n", for_reader(&name)));
         // The answer is a Status if the object is gone already.
         if let Some(uid) = reply.json()?["metadata"]["uid"].as_str() {
             leaving.push(Leaving {

@@ -104,10 +104,7 @@ async fn find(api: &Api, name: &JobName) -> Result<Option<TrackedJob>, Failure> 
     }
     let mut job = TrackedJob { object: reply.json()?, api: api.clone(), name: name.clone() };
     if job.object["metadata"]["labels"][label::NOTEBOOK] != "true" {
-        return Err(Failure::negative(format!(
-            "--name: job {} is no notebook; choose another name",
-            name.name
-        )));
+        return Err(Failure::negative(format!("--name: {name} is no notebook; choose another name")));
     }
     if !job.has_ended() && job.object["metadata"]["deletionTimestamp"].is_null() {
         if is_suspended(&job) {

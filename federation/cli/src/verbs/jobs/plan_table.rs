@@ -7,6 +7,7 @@ use muster_api::words::{CostKind, ImageSupport, Verdict};
 use muster_model::BUILT_IN_SOURCE;
 
 use crate::verbs::follow::{estimate, standing};
+use crate::verbs::input::pick::JobName;
 use crate::verbs::print::grid::{grid, pairs};
 use crate::verbs::print::money::dollars;
 use crate::verbs::print::screen::{Paint, Tone, harmless};
@@ -31,7 +32,14 @@ impl Page {
 
 /// A headline and a table for each job.
 pub fn render(jobs: &[Verbatim<JobPlan>], page: Page) -> String {
-    let mut text = jobs.iter().map(|job| one(job, page)).collect::<Vec<_>>().join("\n");
+    let names = Vec::from_iter(jobs.iter().map(|job| JobName::answered(&job.job, &job.kind)));
+    let has_one_namespace = names.iter().all(|name| name.namespace == names[0].namespace);
+    let mut parts = Vec::new();
+    for (job, name) in jobs.iter().zip(&names) {
+        let name = if has_one_namespace { name.to_string() } else { format!("{name} in {}", name.namespace) };
+        parts.push(one(job, &name, page));
+    }
+    let mut text = parts.join("\n");
     let clusters = jobs.iter().flat_map(|job| &job.clusters);
     let mut lines = clusters.flat_map(|cluster| cluster.lines.iter().flatten());
     if lines.any(|line| line.basis.ends_with(BUILT_IN_SOURCE)) {
@@ -40,8 +48,8 @@ pub fn render(jobs: &[Verbatim<JobPlan>], page: Page) -> String {
     text
 }
 
-fn one(job: &JobPlan, page: Page) -> String {
-    let mut out = format!("{}\n", headline(job, page.paint));
+fn one(job: &JobPlan, name: &str, page: Page) -> String {
+    let mut out = format!("{}\n", headline(job, name, page.paint));
     if let Some(outlook) = &job.deadline {
         out.push_str(&format!("Deadline {}\n", harmless(&outlook.summary)));
     }
@@ -106,8 +114,8 @@ fn split(split: &Split) -> String {
     format!("\n{table}\nThe whole job on each cluster:\n")
 }
 
-fn headline(job: &JobPlan, paint: Paint) -> String {
-    let name = paint.tone(Tone::Strong, &harmless(&job.job));
+fn headline(job: &JobPlan, name: &str, paint: Paint) -> String {
+    let name = paint.tone(Tone::Strong, &harmless(name));
     let verdict = paint.word(&harmless(job.verdict.as_str()));
     match place(job) {
         Some(place) if job.verdict == Verdict::Now => format!("{name}: {verdict}, on {place}"),
@@ -171,7 +179,7 @@ fn rows(cluster: &ClusterPlan, is_chosen: bool) -> Vec<Vec<Cell>> {
         |line: &PriceLine| [harmless(kind(&line.kind)), amount(&line.amount), basis(line)].map(Cell::new);
     let mut details: Vec<[Cell; 3]> = cluster.lines.iter().flatten().map(cells).collect();
     if let Some(policy) = policy(cluster).filter(|_| is_chosen) {
-        details.push([Cell::new("policy"), Cell::new(""), Cell::new(policy)]);
+        details.push([Cell::new("outage"), Cell::new(""), Cell::new(policy)]);
     }
     if let Some(rejected) = &cluster.rejected {
         details.push([Cell::new("no").fg(Color::Red), Cell::new(""), Cell::new(harmless(&rejected.reason))]);
@@ -189,18 +197,20 @@ fn rows(cluster: &ClusterPlan, is_chosen: bool) -> Vec<Vec<Cell>> {
     details.into_iter().map(|detail| leading().into_iter().chain(detail).collect()).collect()
 }
 
-/// The job's partition policy on a cluster, with its meaning.
+/// Says what the job's partition policy does when a cluster is out of contact.
 fn policy(cluster: &ClusterPlan) -> Option<String> {
     let policy = cluster.partition_policy.as_deref()?;
     let meaning = match policy {
         "Fence" => {
             let after = harmless(cluster.fence_after.as_deref().unwrap_or_default());
-            format!("after {after} out of contact the job is ended and placed again")
+            format!("if the cluster is out of contact for {after}, the job is stopped and placed again")
         }
-        "DuplicateOk" => "out of contact, the job starts elsewhere at once".to_owned(),
-        _ => "out of contact, the job keeps running and is not started elsewhere".to_owned(),
+        "DuplicateOk" => "if the cluster is out of contact, the job starts elsewhere at once".to_owned(),
+        _ => {
+            "if the cluster is out of contact, the job keeps running and is not started elsewhere".to_owned()
+        }
     };
-    Some(format!("{}: {meaning}", harmless(policy)))
+    Some(meaning)
 }
 
 /// Returns the basis of a line, with a footnote mark in place of a built-in source.
@@ -214,6 +224,7 @@ fn basis(line: &PriceLine) -> String {
 /// Returns the display name of a cost line's kind.
 fn kind(kind: &CostKind) -> &str {
     match kind {
+        CostKind::Waste => "lost work",
         CostKind::TransferWait => "transfer wait",
         CostKind::QueueWait => "queue wait",
         other => other.as_str(),
@@ -261,10 +272,10 @@ mod tests {
         check(
             Page::default(),
             &expect![[r#"
-            default/train: now, on aws-use1-spot for $8.66
+            job/train: now, on aws-use1-spot for $8.66
                CLUSTER         TOTAL  LINE           AMOUNT  BASIS
             >  aws-use1-spot   $8.66  compute         $8.65  8 x NVIDIA-A100-SXM4-80GB x 1h at $1.081313 spot
-                                      waste          <$0.01  0.00007 interruptions/h, half of 1h lost each
+                                      lost work      <$0.01  0.00007 interruptions/h, half of 1h lost each
                                       egress          $0.00  all data is in aws/us-east-1
                gcp-usc1-spot  $34.68  compute        $22.08  8 x NVIDIA-A100-SXM4-80GB x 1h at $2.759546 spot
                                       egress         $12.60  140Gi from aws/us-east-1 at $0.09/GiB
@@ -272,7 +283,7 @@ mod tests {
                onprem-paris        -  no                     has no NVIDIA-A100-SXM4-80GB
                                       fix                    allow NVIDIA-L4 in gpus.anyOf
 
-            default/huge: never: no cluster can ever take it as it is; aws-use1-spot: 64 GPUs on one node
+            job/huge: never: no cluster can ever take it as it is; aws-use1-spot: 64 GPUs on one node
                CLUSTER         TOTAL  LINE     AMOUNT  BASIS
                aws-use1-spot  $69.20  compute  $69.20  64 x NVIDIA-A100-SXM4-80GB x 1h
                                       no               64 GPUs on one node: nodes have 8
@@ -286,11 +297,11 @@ mod tests {
         check(
             Page { width: Some(80), ..Page::default() },
             &expect![[r#"
-            default/train: now, on aws-use1-spot for $8.66
+            job/train: now, on aws-use1-spot for $8.66
                CLUSTER         TOTAL  LINE           AMOUNT  BASIS
             >  aws-use1-spot   $8.66  compute         $8.65  8 x NVIDIA-A100-SXM4-80GB x
                                                              1h at $1.081313 spot
-                                      waste          <$0.01  0.00007 interruptions/h, half
+                                      lost work      <$0.01  0.00007 interruptions/h, half
                                                              of 1h lost each
                                       egress          $0.00  all data is in aws/us-east-1
                gcp-usc1-spot  $34.68  compute        $22.08  8 x NVIDIA-A100-SXM4-80GB x
@@ -301,7 +312,7 @@ mod tests {
                onprem-paris        -  no                     has no NVIDIA-A100-SXM4-80GB
                                       fix                    allow NVIDIA-L4 in gpus.anyOf
 
-            default/huge: never: no cluster can ever take it as it is; aws-use1-spot: 64 GPUs on one node
+            job/huge: never: no cluster can ever take it as it is; aws-use1-spot: 64 GPUs on one node
                CLUSTER         TOTAL  LINE     AMOUNT  BASIS
                aws-use1-spot  $69.20  compute  $69.20  64 x NVIDIA-A100-SXM4-80GB x 1h
                                       no               64 GPUs on one node: nodes have 8
@@ -319,7 +330,7 @@ mod tests {
             json!({"job": "a/b", "verdict": "now", "chosen": "x", "clusters": [cluster("x"), cluster("y")]}),
         );
         expect![[r#"
-            a/b: now, on x for $1.08
+            job/b: now, on x for $1.08
                CLUSTER  TOTAL  LINE     AMOUNT  BASIS
             >  x        $1.08  compute   $1.08  1 x $1.08/h x 1h *
                y        $1.08  compute   $1.08  1 x $1.08/h x 1h *
@@ -334,6 +345,6 @@ mod tests {
         let job = sample(
             json!({"job": "a/b", "verdict": "never", "summary": "placement \"x\" is not there", "clusters": []}),
         );
-        assert_eq!(render(&[job], Page::default()), "a/b: never: placement \"x\" is not there\n");
+        assert_eq!(render(&[job], Page::default()), "job/b: never: placement \"x\" is not there\n");
     }
 }

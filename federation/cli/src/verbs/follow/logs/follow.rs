@@ -66,8 +66,7 @@ impl<'a> Follower<'a> {
             self.start_new().await?;
             if self.seen.is_empty() && !ended && !told {
                 eprintln!(
-                    "job {} has not started; waiting (`muster why {}` gives the reason)",
-                    self.job,
+                    "{0} has not started; waiting (`muster why {0}` gives the reason)",
                     self.kind.reference(self.job)
                 );
                 told = true;

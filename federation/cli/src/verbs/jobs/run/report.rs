@@ -177,7 +177,7 @@ impl Report {
     /// Notes the command's result. An outage replaces it, because a script must not take a report with gaps for a whole one.
     pub fn record(&mut self, mut result: anyhow::Result<Exit>) -> anyhow::Result<Exit> {
         if let Some(outage) = self.outage.take() {
-            result = Err(outage.about(&format!("the report on job {} is incomplete", self.name)).into());
+            result = Err(outage.about(&format!("the report on {} is incomplete", self.reference())).into());
         }
         self.error = match &result {
             Ok(Exit::Done) => None,
@@ -312,9 +312,13 @@ impl Report {
     /// Explains an exit code that came without a message.
     fn cause(&self) -> String {
         match self.state {
-            State::Failed => format!("job {} failed: {}", self.name, self.message),
-            State::Deleted => format!("job {} was deleted", self.name),
+            State::Failed => format!("{} failed: {}", self.reference(), self.message),
+            State::Deleted => format!("{} was deleted", self.reference()),
             _ => "the command was interrupted".to_owned(),
         }
+    }
+
+    fn reference(&self) -> String {
+        format!("{}/{}", self.kind.to_lowercase(), self.name)
     }
 }

@@ -63,13 +63,9 @@ async fn submit(args: &RetryArgs) -> anyhow::Result<TrackedJob> {
     api.namespace.clone_from(&name.namespace);
     let TrackedJob { api, name, object } = TrackedJob::find(api, name).await?;
     let new_name = args.name.clone().unwrap_or_else(|| retry::next_name(&name.name));
-    let mut manifest =
-        manifest(&object, &new_name).map_err(|failure| failure.about(&format!("job {}", name.name)))?;
+    let mut manifest = manifest(&object, &new_name).map_err(|failure| failure.about(&name.to_string()))?;
     if retry::remove_past_deadline(&mut manifest, now()) {
-        warn(&format!(
-            "muster: warning: the deadline of job {} has passed, so its retry has none",
-            name.name
-        ));
+        warn(&format!("muster: warning: the deadline of {name} has passed, so its retry has none"));
     }
     if args.output.is_some() {
         manifest["metadata"]["annotations"][annotation::OUTPUTS] = json!("true");

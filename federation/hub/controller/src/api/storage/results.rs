@@ -1,10 +1,10 @@
 //! Makes one tree of a path in the working folder of a pod that succeeded, so that it can become a model.
 
 use muster_kubeapi::status::Status;
-use muster_model::{ContentDigest, DurationMs, Key, Lineage, TreePurpose, result_path};
+use muster_model::{ContentDigest, DurationMs, Lineage, TreePurpose, result_path};
 
 use super::caller::StoreCall;
-use super::lineage::lineage_of;
+use super::lineage::lineage_of_tree;
 use crate::api::http::refusal::invalid;
 use crate::store::{is_temporary, status_of};
 
@@ -16,22 +16,20 @@ pub(super) async fn join(
 ) -> Result<(ContentDigest, Lineage), Status> {
     let path = result_path(path).map_err(|rule| invalid("path", rule))?;
     let no_pod = || invalid("tree", "with a path, it must be a tree of a pod or a final checkpoint");
-    let (job, uid, epoch, slot) = match (anchor, anchor.pod()) {
-        (_, Some(pod)) => (&pod.job, pod.job_uid, pod.epoch, &pod.slot),
+    let (job, uid, slot) = match (anchor, anchor.pod()) {
+        (_, Some(pod)) => (&pod.job, pod.job_uid, &pod.slot),
         (TreePurpose::Checkpoint(checkpoint), None) => {
             let writer = &checkpoint.writer;
             let place = checkpoint.final_place.as_ref().ok_or_else(no_pod)?;
-            (&writer.job, writer.job_uid, writer.epoch, &place.slot)
+            (&writer.job, writer.job_uid, &place.slot)
         }
         _ => return Err(no_pod()),
     };
     let layers = store.state.result_layers(job, uid, &path);
-    let mut layers = layers.map_err(|phrase| invalid("path", &format!("job {} {phrase}", job.name)))?;
+    let mut layers = layers
+        .map_err(|phrase| invalid("path", &format!("{} {phrase}", muster_views::names::reference(job))))?;
     layers.retain(|layer| layer.slot.is_empty() || layer.slot == *slot);
-    let mut lineage = lineage_of(&store.state, &Key::run(job, epoch))?;
-    if let Some(pod) = anchor.pod() {
-        lineage.inputs.clone_from(&pod.inputs.data);
-    }
+    let lineage = lineage_of_tree(&store.state, anchor, slot)?;
     match store.uploads.join_results(store.namespace, &layers, false, DurationMs::HOUR).await {
         Ok(joined) => Ok((joined.root, lineage)),
         Err(error) if is_temporary(&error) => Err(status_of(error)),
