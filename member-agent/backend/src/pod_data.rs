@@ -2,7 +2,8 @@
 
 use std::path::PathBuf;
 
-use muster_model::{JobInput, ModelUse, variable};
+use muster_model::{JobInput, ModelUse, annotation, variable};
+use muster_pod::Template;
 
 /// A dataset that a pod reads.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -11,6 +12,8 @@ pub struct PodData {
     pub version: String,
     /// The folder with the dataset's files.
     pub files: PathBuf,
+    /// The pod's own copy of the files, once a backend has made one on this machine.
+    pub own_copy: Option<PathBuf>,
     /// The manifest's path, which exists once the copy is complete.
     pub manifest: PathBuf,
     /// Set if the job names the dataset as a version of a model.
@@ -25,6 +28,12 @@ impl PodData {
     /// Whether a whole copy is here.
     pub fn is_here(&self) -> bool {
         self.manifest.is_file() && self.files.is_dir()
+    }
+
+    /// Whether a pod's template asks for a copy of this input in which it may write.
+    pub fn is_writable_in(&self, template: Template<'_>) -> bool {
+        let Some(wanted) = template.annotation(annotation::WRITABLE_INPUTS) else { return false };
+        self.inputs.iter().any(|input| wanted.split(',').any(|name| name == "all" || name == &*input.name))
     }
 
     /// Returns the variables that say where its files are, if a pod sees them at `path`.

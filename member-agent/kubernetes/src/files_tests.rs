@@ -44,6 +44,7 @@ fn with_everything() -> PodSpec {
         name: "corpus".to_owned(),
         version: "v1".to_owned(),
         files: "/files".into(),
+        own_copy: None,
         manifest: "/manifest".into(),
         direct: None,
     };

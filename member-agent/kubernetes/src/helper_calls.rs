@@ -48,6 +48,11 @@ impl HelperCalls<'_> {
         let access = if copy.is_shared { "shared" } else { "own" };
         match &copy.source {
             Source::Cached(folder) => {
+                // This spares the API server. It fails without a dataset volume, and in an older helper.
+                if copy.is_writable_input && self.run(LOADER, &["copy", &copy.name, &copy.path]).await.is_ok()
+                {
+                    return Ok(());
+                }
                 return push(self.open(LOADER, &["receive", &copy.name, access]).await?, folder.clone())
                     .await;
             }

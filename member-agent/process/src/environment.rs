@@ -76,7 +76,10 @@ fn own_variables(pod: &PodSpec) -> BTreeMap<String, String> {
         let peers: Vec<_> = ports.map(|(rank, port)| (pod.address_of(rank).to_owned(), *port)).collect();
         own.extend(gang::own_variables(gang, &peers));
     }
-    own.extend(pod.data.iter().flat_map(|data| data.variables(&data.files.to_string_lossy())));
+    for data in &pod.data {
+        let folder = data.own_copy.as_ref().unwrap_or(&data.files);
+        own.extend(data.variables(&folder.to_string_lossy()));
+    }
     own
 }
 

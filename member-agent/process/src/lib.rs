@@ -32,6 +32,7 @@ mod listeners;
 mod look;
 mod observation;
 mod own_command;
+mod own_inputs;
 mod ports;
 mod probe_checks;
 mod probers;

@@ -119,6 +119,7 @@ impl DataFolder {
         let id = DataId::new(namespace, data)?;
         Some(PodData {
             files: self.files(&id),
+            own_copy: None,
             manifest: self.manifest(&id, data.digest),
             name: id.name,
             version: id.version,

@@ -44,6 +44,8 @@ const TRIES_MAX: u32 = 20;
 /// The loader fails after this long without a byte.
 const PATIENCE: Duration = Duration::from_secs(30 * 60);
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
+/// The agent gives up on a command that is silent for a minute.
+const SIGN_OF_LIFE: Duration = Duration::from_secs(10);
 
 static IS_TERMINATED: AtomicBool = AtomicBool::new(false);
 
@@ -85,6 +87,7 @@ fn run_in_helper(args: &[String]) -> anyhow::Result<()> {
         }
         ["fail", reason] => Ok(volumes.give_up(reason)?),
         ["receive", name, access] => volumes.receive(io::stdin().lock(), name, *access == "shared"),
+        ["copy", name, from] => volumes.copy(name, from.into()),
         ["keep"] => catch_sigterm().map(|()| volumes.keep()),
         ["send"] => Ok(volumes.send()?),
         ["release"] => Ok(fs::write(volumes.markers.join(RELEASED), "")?),
@@ -171,6 +174,20 @@ impl Volumes {
             fs::rename(partial, self.files.join(name))
         });
         received.or_else(|error| self.fail(name, error))
+    }
+
+    /// Receives a folder that the loader has mounted. Its threads end with the process.
+    fn copy(&self, name: &str, from: PathBuf) -> anyhow::Result<()> {
+        ensure!(from.is_dir(), "{} is not mounted", from.display());
+        std::thread::spawn(|| {
+            while io::Write::write_all(&mut io::stdout(), b"copying\n").is_ok() {
+                std::thread::sleep(SIGN_OF_LIFE);
+            }
+        });
+        let (reader, writer) = io::pipe()?;
+        // A stream that breaks off is an error of its receiver.
+        std::thread::spawn(move || stream::send(&from, writer, Unreadable::Fail));
+        self.receive(reader, name, true)
     }
 
     /// Returns a new path for the folder, and deletes what earlier streams left. Those may still be running.

@@ -23,9 +23,12 @@ pub(crate) struct FolderCopy {
     /// The folder's name within the volume.
     pub(crate) name: String,
     /// The path in the user's containers.
-    pub(super) path: String,
+    pub(crate) path: String,
     /// Whether its users may differ from the helper's, so that all need the owner's permissions.
     pub(crate) is_shared: bool,
+    /// Whether it is an input in which the Pod may write.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_writable_input: bool,
 }
 
 /// The origin of a folder. Marks of older agents have only paths.
@@ -47,6 +50,7 @@ impl FolderCopy {
             name: wrapper::WRAPPER.to_owned(),
             path: String::new(),
             is_shared: true,
+            is_writable_input: false,
         }
     }
 
@@ -69,7 +73,8 @@ impl FolderCopy {
     }
 }
 
-/// Returns the folders to copy into a pod, in order. Datasets are among them unless a volume provides them.
+/// Returns the folders to copy into a pod, in order. Datasets are among them unless a volume provides them, and the
+/// pod only reads them.
 pub(crate) fn copies(pod: &PodSpec, dataset_volume: Option<&Value>) -> Vec<FolderCopy> {
     let is_shared = program_user(pod.view()).is_none();
     let mut copies = Vec::new();
@@ -79,6 +84,7 @@ pub(crate) fn copies(pod: &PodSpec, dataset_volume: Option<&Value>) -> Vec<Folde
             name: WORKDIR.to_owned(),
             path: WORKDIR_PATH.to_owned(),
             is_shared,
+            is_writable_input: false,
         });
     }
     if let Some(checkpoint) = pod.checkpoint() {
@@ -89,10 +95,17 @@ pub(crate) fn copies(pod: &PodSpec, dataset_volume: Option<&Value>) -> Vec<Folde
         let has_workdir = copies.iter().any(|copy| copy.name == WORKDIR);
         let parent = if has_workdir { WORKDIR_PATH } else { CHECKPOINT_PARENT };
         let path = Path::new(parent).join(&checkpoint.path).to_string_lossy().into_owned();
-        copies.push(FolderCopy { source, name: CHECKPOINT.to_owned(), path, is_shared });
+        copies.push(FolderCopy {
+            source,
+            name: CHECKPOINT.to_owned(),
+            path,
+            is_shared,
+            is_writable_input: false,
+        });
     }
-    if dataset_volume.is_none() {
-        for (number, data) in pod.data.iter().enumerate() {
+    for (number, data) in pod.data.iter().enumerate() {
+        let is_writable_input = data.is_writable_in(pod.view());
+        if dataset_volume.is_none() || is_writable_input {
             let source = match data.direct {
                 Some(direct) => {
                     Source::Stored(TreeName { name: direct.digest.to_string(), bytes: direct.bytes })
@@ -104,6 +117,7 @@ pub(crate) fn copies(pod: &PodSpec, dataset_volume: Option<&Value>) -> Vec<Folde
                 name: format!("dataset-{number}"),
                 path: datasets::path(data),
                 is_shared: true,
+                is_writable_input,
             });
         }
     }

@@ -213,8 +213,8 @@ fn mount_datasets(spec: &mut Map<String, Value>, copies: &[FolderCopy]) -> Resul
     for copy in
         copies.iter().filter(|copy| ![WORKDIR, CHECKPOINT, wrapper::WRAPPER].contains(&copy.name.as_str()))
     {
-        let mount =
-            json!({"name": FILES_VOLUME, "mountPath": copy.path, "subPath": copy.name, "readOnly": true});
+        let mut mount = json!({"name": FILES_VOLUME, "mountPath": copy.path, "subPath": copy.name});
+        mount["readOnly"] = json!(!copy.is_writable_input);
         for list in ["initContainers", "containers"] {
             for container in array(spec, list)?.iter_mut().filter_map(Value::as_object_mut) {
                 array(container, "volumeMounts")?.push(mount.clone());

@@ -34,7 +34,13 @@ pub(crate) fn add(spec: &mut Map<String, Value>, pod: &PodSpec, volume: &Value) 
     };
     for list in ["initContainers", "containers"] {
         for container in array(spec, list)?.iter_mut().filter_map(Value::as_object_mut) {
-            array(container, "volumeMounts")?.extend(pod.data.iter().map(mount));
+            let mounts = array(container, "volumeMounts")?;
+            for data in &pod.data {
+                // The user's containers have the Pod's own copy there, which the loader makes from its mount.
+                let has_copy =
+                    data.is_writable_in(pod.view()) && mounts.iter().any(|it| it["mountPath"] == path(data));
+                mounts.extend((!has_copy).then(|| mount(data)));
+            }
         }
     }
     Ok(())
@@ -154,6 +160,7 @@ mod tests {
             name: "corpus.en".to_owned(),
             version: "v1".to_owned(),
             files,
+            own_copy: None,
             manifest,
             inputs: Vec::new(),
             model: None,

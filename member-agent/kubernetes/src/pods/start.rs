@@ -62,6 +62,11 @@ impl Inner {
         }
         let fence = self.fence(&mut pod)?;
         let mut copies = copies(&pod, self.dataset_volume.as_ref());
+        if self.helper_image.is_none() && self.dataset_volume.is_some() {
+            for input in copies.extract_if(.., |copy| copy.is_writable_input) {
+                started.warnings.push(format!("{} is read-only; set the member's fence.image", input.path));
+            }
+        }
         let manifests = self.manifests(&pod, fence.as_ref(), &copies).await?;
         // Documents that no Pod in the view names are deleted, so the lock is held until the view has this one.
         let needs_turn = mark.is_none() && !names(&pod).is_empty();

@@ -24,7 +24,7 @@ use crate::gang_ports::Port;
 use crate::images::{InImages, Pulled};
 use crate::layout::{Layout, can_mount_surroundings};
 use crate::template::{self, Machine, PodPlan};
-use crate::{disk, files, own_command, surroundings};
+use crate::{disk, files, own_command, own_inputs, surroundings};
 
 /// Open file limit, enough for common training programs. Capped at the current hard limit.
 const OPEN_FILES: u64 = 1 << 20;
@@ -47,6 +47,8 @@ impl ProcessBackend {
         let pulled = if let Host::Images(pulled) = host { Some(pulled) } else { None };
         let mut warnings = Vec::new();
         let cache = self.give_cache(&mut pod, &layout, pulled.as_ref(), &mut warnings)?;
+        let room_bytes = disk::default_limit(&self.config.state).map_err(system("look at the disk"))?;
+        let copied_bytes = own_inputs::choose(&mut pod, &layout, room_bytes, &mut warnings);
         let team = self.only_user_of(&pod)?;
         let images = self.images.as_deref().zip(pulled);
         let images = images
@@ -71,11 +73,14 @@ impl ProcessBackend {
             return Err(BackendError::TooLate(pod.id.clone()));
         }
         files::create(pod.files.as_ref(), &layout)?;
+        own_inputs::create(pod, &layout)?;
         let starts = plan.containers.iter().map(|container| layout.real(&container.working_dir));
         for folder in starts.filter(|folder| folder.starts_with(layout.work())) {
             std::fs::create_dir_all(folder).map_err(system("make the working folder"))?;
         }
         let mut spec = self.shim_spec(pod, plan, servers, !confidential.is_empty())?;
+        // The limit is for what the program writes.
+        spec.disk.pod_bytes = spec.disk.pod_bytes.map(|limit| limit.saturating_add(copied_bytes));
         spec.datasets.extend(cache);
         spec.datasets.extend(command.clone());
         spec.read_only.extend(command);
@@ -247,6 +252,7 @@ impl ProcessBackend {
             cgroup: self.limits.create(pod, &plan.name, plan.limits, plan.image.as_ref())?,
             cgroup_limits: Some(plan.limits),
             image: plan.image,
+            image_digest: plan.image_digest,
             log: PathBuf::from(log),
             name: plan.name,
             argv: plan.argv,

@@ -56,6 +56,8 @@ pub const CACHE: &str = "muster.sh/cache";
 pub const IMAGE: &str = "muster.sh/image";
 /// With `true`, the program gets the surroundings of a machine of its own. Older agents ignore it.
 pub const SURROUNDINGS: &str = "muster.sh/surroundings";
+/// The inputs of which a pod gets a copy of its own: `all`, `none`, or their names with commas. Older agents ignore it.
+pub const WRITABLE_INPUTS: &str = "muster.sh/writable-inputs";
 /// The signal that announces an interruption on Slurm, such as `USR1@120`.
 pub const SIGNAL: &str = "muster.sh/signal";
 /// The number of tasks per node, for a program that calls `srun`.
@@ -139,6 +141,14 @@ pub const SWEEP: &str = "muster.sh/sweep";
 pub const INDEXES: &str = "muster.sh/indexes";
 /// The name of the failed Job, whose versions of datasets a retry reads.
 pub const RETRY_OF: &str = "muster.sh/retry-of";
+/// The name of the job that this one repeats. It reads the same versions of the datasets and inputs that both name.
+pub const RERUN_OF: &str = "muster.sh/rerun-of";
+/// The datasets and inputs of which a rerun reads the present versions instead, separated by commas.
+pub const PRESENT_DATA: &str = "muster.sh/present-data";
+/// The git commit that was checked out in the working folder.
+pub const GIT_COMMIT: &str = "muster.sh/git-commit";
+/// With `true`, the working folder differed from its git commit.
+pub const GIT_DIRTY: &str = "muster.sh/git-dirty";
 /// The name of a Job's own Secret. A retry copies it, and `muster retry` makes the new Job another owner.
 pub const OWN_SECRET: &str = "muster.sh/own-secret";
 /// The `requests`, `limits`, `env`, `envFrom`, `hangTimeout` and `pullSecrets` that a job got from its
