@@ -64,6 +64,9 @@ value() {
 }
 value '.clusters[0].cluster.certificate-authority-data' | base64 -d >ca.pem
 "$KFP/python" "$CHECKOUT/e2e/kube/kfp/client.py" "$(value '.clusters[0].cluster.server')" ca.pem "$(value '.users[0].user.token')" "$TEAM"
+rooted=$(kubectl get pipelineruns -o name | grep -o 'rooted.*')
+prints 'Warning: +pipeline_root has no effect' muster pipeline show "$rooted"
+prints '^(pipeline-runner ?){3}$' kubectl get jobs --selector "muster.sh/pipeline-run=$rooted" -o 'jsonpath={..serviceAccountName}'
 
 # The hub does nothing for a user that the user could not do.
 kubectl annotate namespace "$TEAM" muster.sh/restrict-secrets=true

@@ -19,7 +19,7 @@ fn chain(prepare: &str, train: &str) -> Vec<SampleTask> {
 
 impl World {
     /// Creates a run with these further fields of its spec.
-    fn start(&mut self, name: &str, tasks: Vec<SampleTask>, options: &Value) {
+    pub(super) fn start(&mut self, name: &str, tasks: Vec<SampleTask>, options: &Value) {
         let mut run = Sample::new(tasks).run("default", name);
         options
             .as_object()

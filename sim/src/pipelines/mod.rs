@@ -4,6 +4,7 @@
 //! input files, and writes the sum's last digit to both of its outputs. A number after `=` changes only its file.
 
 mod cache_tests;
+mod lifetime_tests;
 mod random_tests;
 
 use std::collections::{BTreeMap, VecDeque};

@@ -14,11 +14,16 @@ async fn a_run_crosses_two_clusters() {
     let federation = Federation::start(&Options::steady());
     let mut agents = Vec::new();
     for (number, cluster) in (1..).zip(&clusters) {
-        let entry = json!({
+        let mut entry = json!({
             "name": cluster.name, "backend": "kubernetes", "context": cluster.name,
             "location": {"provider": "onprem", "region": cluster.name}, "priceClass": "onPrem",
             "fence": {"address": format!("{}:746{number}", cluster.our_address()), "image": MUSTER},
         });
+        // A step's own copy of its inputs comes from this volume on one cluster, and from the agent on the other.
+        if number == 1 {
+            let folder = federation.dir.join(&cluster.name).join("datasets");
+            entry["datasetVolume"] = json!({"hostPath": {"path": folder}});
+        }
         agents.push(MemberAgent::join(&federation, TestNetwork::here().hub, &entry).await);
     }
     let step = |name: &str, script: &str| SampleTask::step(name, script).with("image", json!(IMAGE));
@@ -27,8 +32,10 @@ async fn a_run_crosses_two_clusters() {
         step("train", "echo $(($(wc -l < $2/rows) * $3)) > $1; echo 0 > $0")
             .with_files_of("prepare")
             .with_number_of("prepare"),
-        step("evaluate", "! echo 1 > $2 && cp $2 $0").with_files_of("train"),
-        step("publish", "cp $2 $1; echo 0 > $0").with_files_of("train").only_if("evaluate", "== 700000"),
+        step("evaluate", "cp $2 $0 && echo 1 > $2 && touch $2.cache").with_files_of("train"),
+        step("publish", "grep 700000 $2 > $1 && echo 0 > $0")
+            .with_files_of("train")
+            .only_if("evaluate", "== 700000"),
     ];
     let mut run = Sample::new(tasks).run("default", "across");
     let places = [("prepare", 0), ("train", 1), ("evaluate", 0), ("publish", 1)]

@@ -60,6 +60,8 @@ pub struct PipelineRunDetail {
     pub outputs_tree: Option<String>,
     /// The registered versions, as `NAME@NUMBER`.
     pub models: Vec<String>,
+    /// The settings that have no effect, and the reason why steps get no Job now.
+    pub warnings: Vec<String>,
 }
 
 /// One task of the graph. In a loop, it stands for all of its steps.
@@ -81,6 +83,8 @@ pub struct PipelineNode {
     /// The number of its steps in each state.
     pub counts: BTreeMap<String, u32>,
     pub clusters: Vec<String>,
+    /// The sum of its steps' retries.
+    pub retries: u32,
     /// The sum of its steps' run times. Cached ones do not count.
     pub duration_ms: u64,
     /// In USD.
@@ -104,6 +108,8 @@ pub struct PipelineStep {
     /// In USD.
     pub cost: String,
     pub metrics: BTreeMap<String, String>,
+    /// How often its program was started again after a failure.
+    pub retries: u32,
 }
 
 /// The expected places and prices of a run's steps, if none of them is cached.

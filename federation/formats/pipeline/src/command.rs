@@ -9,6 +9,7 @@ use muster_model::{JobInput, mutant, variable};
 use serde_json::{Map, Value, json};
 use siphasher::sip128::{Hasher128, SipHasher13};
 
+use crate::custom_paths::with_collector;
 use crate::error::StepError;
 use crate::limits::{COMMAND_TEXT_BYTES_MAX, RESULT_FILE};
 use crate::room::Room;
@@ -40,6 +41,7 @@ pub struct Command {
     room: Room,
     /// Whether it installs packages, and so needs a Python environment of its own.
     pub(crate) runs_pip: bool,
+    writes_artifacts: bool,
 }
 
 /// The paths that a step's placeholders name.
@@ -65,6 +67,7 @@ impl Command {
         Some(Command {
             image: step.context().fill(&container.image),
             runs_pip: command.iter().any(|word| word.contains("pip install")),
+            writes_artifacts: !step.component.outputs.artifacts.is_empty(),
             command,
             args: fill(&container.args),
             env: container.env.iter().map(|(name, text)| (name.clone(), text.fill(&value_of))).collect(),
@@ -116,7 +119,7 @@ impl Command {
         };
         let variables = self.env.iter().map(|(name, value)| quoted(&format!("{name}={value}")));
         let exports: String = variables.map(|variable| format!("export {variable}\n")).collect();
-        let words: Vec<String> = self.command.iter().chain(&self.args).map(quoted).collect();
+        let words: Vec<String> = self.whole_command().iter().chain(&self.args).map(quoted).collect();
         Some(format!("{exports}exec {}\n", words.join(" ")))
     }
 
@@ -140,7 +143,7 @@ impl Command {
     pub(crate) fn container(&self) -> Value {
         let expanded = |word: &String| unmarked(&word.replace('$', "$$"), |name| format!("$({name})"));
         let mut container = json!({"name": "main", "image": self.image});
-        for (field, words) in [("command", &self.command), ("args", &self.args)] {
+        for (field, words) in [("command", &self.whole_command()), ("args", &self.args)] {
             if !words.is_empty() {
                 container[field] = words.iter().map(expanded).collect();
             }
@@ -148,6 +151,11 @@ impl Command {
         container["env"] =
             self.env.iter().map(|(name, value)| json!({"name": name, "value": expanded(value)})).collect();
         container
+    }
+
+    /// Returns the command with Muster's additions, which are no part of its fingerprint.
+    fn whole_command(&self) -> Vec<String> {
+        if self.writes_artifacts { with_collector(&self.command) } else { self.command.clone() }
     }
 }
 

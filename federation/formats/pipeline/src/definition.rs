@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::condition::Condition;
+use crate::lifetime::Lifetime;
 use crate::template::{Text, Word};
 use crate::values::ParameterType;
 
@@ -14,6 +15,7 @@ use crate::values::ParameterType;
 pub struct Pipeline {
     pub name: String,
     pub(crate) root: Arc<Component>,
+    pub lifetime: Lifetime,
     /// The settings that have no effect.
     pub warnings: Vec<String>,
 }

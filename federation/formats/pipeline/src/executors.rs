@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use muster_model::annotation;
 use serde_json::Value;
 
 use crate::definition::{Body, Container, Importer, Signature, Source};
@@ -130,6 +131,10 @@ fn check_settings(at: &At<'_>) -> Result<(), Refusal> {
         let setting = at.field(name);
         let parts = if setting.value.is_array() { setting.items() } else { vec![setting] };
         parts.iter().try_for_each(|part| part.only(&Vec::from_iter(fields.split(' '))))?;
+    }
+    let writable = at.field("podMetadata").field("annotations").field(annotation::WRITABLE_INPUTS);
+    if writable.is_set() && !["all", "none"].contains(&writable.text()) {
+        return Err(writable.refuse("must be all or none"));
     }
     let mut paths = BTreeSet::new();
     for path in

@@ -10,6 +10,7 @@ use crate::definition::{
     ArtifactSlot, Binding, Body, Component, Graph, Parameter, Pipeline, Repeat, Signature, Source, Task,
 };
 use crate::executors::{self, check_constant};
+use crate::lifetime::Lifetime;
 use crate::reader::{At, Refusal};
 use crate::values::ParameterType;
 
@@ -44,6 +45,7 @@ impl Pipeline {
         let pipeline = spec.field("pipeline");
         check_format(&pipeline)?;
         let platform = kubernetes_executors(&spec.field("platform"))?;
+        let lifetime = Lifetime::read(spec.value)?;
         let mut reader = Reader {
             pipeline: pipeline.clone(),
             platform,
@@ -54,14 +56,14 @@ impl Pipeline {
         if pipeline.field("defaultPipelineRoot").is_set() {
             reader
                 .warnings
-                .insert("pipeline_root has no effect: artifacts are in the hub's store".to_owned());
+                .insert("pipeline_root has no effect: artifacts are in the hub's store, and `muster outputs` fetches them".to_owned());
         }
         let root = reader.component(&pipeline.field("root"))?;
         if !matches!(root.body, Body::Graph(_)) {
             return Err(pipeline.field("root").refuse(format!("has no tasks; {COMPILE_AGAIN}")));
         }
         let name = pipeline.field("pipelineInfo").field("name").text().to_owned();
-        Ok(Pipeline { name, root: Arc::new(root), warnings: Vec::from_iter(reader.warnings) })
+        Ok(Pipeline { name, root: Arc::new(root), lifetime, warnings: Vec::from_iter(reader.warnings) })
     }
 }
 
@@ -95,8 +97,7 @@ fn kubernetes_executors<'a>(platform: &At<'a>) -> Result<At<'a>, Refusal> {
     platform.only(&["platforms"])?;
     platform.field("platforms").only(&["kubernetes"])?;
     let kubernetes = platform.field("platforms").field("kubernetes");
-    kubernetes.only(&["deploymentSpec", "pipelineConfig"])?;
-    kubernetes.field("pipelineConfig").only(&[])?;
+    kubernetes.only(&["deploymentSpec", Lifetime::FIELD])?;
     Ok(kubernetes.field("deploymentSpec").field("executors"))
 }
 

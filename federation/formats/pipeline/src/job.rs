@@ -5,11 +5,11 @@ use serde_json::{Map, Value, json};
 
 use crate::command::Command;
 use crate::names::without_indexes;
-use crate::pod;
 use crate::record::{Estimate, StepId};
 use crate::run::Run;
 use crate::step::Step;
 use crate::values::plain_text;
+use crate::{pod, writable};
 
 /// The annotations of a task's pod that are meant for its Job.
 const JOB_ANNOTATIONS: [&str; 4] =
@@ -44,6 +44,10 @@ impl Run {
         if command.runs_pip {
             of_pod.entry(annotation::CACHE).or_insert("true".into());
         }
+        let copied = writable::copied(&command.holders);
+        if !copied.is_empty() {
+            of_pod.entry(annotation::WRITABLE_INPUTS).or_insert(copied.join(",").into());
+        }
         let owner = json!({"apiVersion": "muster.sh/v1alpha1", "kind": "PipelineRun", "name": self.facts.name,
             "uid": self.facts.uid.to_string(), "controller": true, "blockOwnerDeletion": true});
         // A lost member or a preemption is not the step's fault.
@@ -62,9 +66,17 @@ impl Run {
             "spec": {
                 "backoffLimit": step.traits.retries,
                 "podFailurePolicy": {"rules": [disruptions]},
-                "template": {"metadata": {"labels": labels, "annotations": of_pod}, "spec": pod::spec(step, command)},
+                "template": {"metadata": {"labels": labels, "annotations": of_pod}, "spec": self.pod_spec(step, command)},
             },
         })
+    }
+
+    fn pod_spec(&self, step: &Step, command: &Command) -> Value {
+        let mut spec = pod::spec(step, command);
+        if let Some(account) = &self.service_account {
+            spec["serviceAccountName"] = account.as_str().into();
+        }
+        spec
     }
 
     fn annotations(

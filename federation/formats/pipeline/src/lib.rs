@@ -14,12 +14,14 @@
 
 mod command;
 mod condition;
+mod custom_paths;
 mod definition;
 mod error;
 mod executors;
 mod graphs;
 mod job;
 mod leaves;
+mod lifetime;
 mod limits;
 mod names;
 mod outline;
@@ -35,6 +37,7 @@ mod step;
 mod template;
 mod values;
 mod walk;
+mod writable;
 
 #[cfg(test)]
 mod tests;
@@ -43,11 +46,13 @@ pub use command::Command;
 pub use definition::Pipeline;
 pub use error::StepError;
 pub use leaves::Leaf;
+pub use lifetime::Lifetime;
 pub use names::{is_named, name_prefix, without_indexes};
 pub use outline::Outline;
 pub use reader::Refusal;
 pub use record::{Estimate, Record, StepId, StepState};
 pub use run::{Caching, Registration, Run};
-pub use step::{Import, Step};
+pub use step::{GuardedGroup, Import, Step};
 pub use values::{Artifact, Holder, Outputs, Place, UNKNOWN};
 pub use walk::{Failure, Next, Ticket, Walk};
+pub use writable::read_only_hint;

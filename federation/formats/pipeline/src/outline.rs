@@ -85,8 +85,13 @@ fn planned_outputs(step: &Step) -> Values {
     let parameters = declared.parameters.keys().map(|name| (name.clone(), Datum::Unknown));
     let artifacts = declared.artifacts.iter().map(|(name, slot)| {
         let place = Place::Planned(step.path.clone());
-        let artifact =
-            Artifact { name: name.clone(), kind: slot.kind.clone(), metadata: serde_json::Map::new(), place };
+        let artifact = Artifact {
+            name: name.clone(),
+            kind: slot.kind.clone(),
+            metadata: serde_json::Map::new(),
+            place,
+            suffixes: Vec::new(),
+        };
         (name.clone(), Datum::Artifacts([artifact].into()))
     });
     parameters.chain(artifacts).collect()

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::hash::Hasher;
 
-use muster_model::{Document, Key, Object, Uid, kinds};
+use muster_model::{Document, Job, JobPhase, Key, Object, Uid, kinds};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use siphasher::sip::SipHasher13;
@@ -31,6 +31,8 @@ pub struct Record {
     pub duration_ms: u64,
     pub cost_micro_usd: i64,
     pub output_bytes: u64,
+    /// How often its program was started again after a failure.
+    pub retries: u32,
     #[serde(skip_serializing_if = "String::is_empty")]
     pub fingerprint: String,
     /// Whether the image was named by its digest, and the member ran it.
@@ -106,6 +108,12 @@ impl Record {
 
     pub fn document(&self) -> Document {
         document(self)
+    }
+
+    /// Returns the retries that a step's Job has used. No retry follows the failure that ends it.
+    pub fn retries_of(job: &Job) -> u32 {
+        let has_failed = matches!(&job.phase, JobPhase::Finished(finish) if finish.failure.is_some());
+        job.pods.failed.saturating_sub(has_failed.into())
     }
 
     /// Whether later steps can use its outputs.

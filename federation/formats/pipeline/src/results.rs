@@ -70,14 +70,15 @@ pub fn outputs(run: &Run, step: &Step, written: Written<'_>) -> Result<Outputs, 
         let reported = &report["artifacts"][name]["artifacts"][0];
         let metadata = reported["metadata"].as_object().cloned().unwrap_or_default();
         let uri = reported["custom_path"].as_str().or(reported["uri"].as_str());
-        let place = written.place(name, uri);
+        let place = written.place(step, name, uri);
+        let suffixes = written.suffixes(step, &place);
         // The metadata is all that some artifacts have.
         let is_empty = place == Place::Nowhere && metadata.is_empty() && !slot.kind.ends_with("Metrics");
         let is_lost = place == Place::Nowhere && uri.is_some_and(|uri| !uri.ends_with(&format!("/{name}")));
         if (is_empty || is_lost) && run.needs(step, name) {
             return Err(StepError::NoOutputArtifact { name: name.clone() });
         }
-        let artifact = Artifact { name: name.clone(), kind: slot.kind.clone(), metadata, place };
+        let artifact = Artifact { name: name.clone(), kind: slot.kind.clone(), metadata, place, suffixes };
         outputs.artifacts.insert(name.clone(), vec![artifact]);
     }
     Ok(outputs)
@@ -93,9 +94,9 @@ fn typed(name: &str, kind: ParameterType, value: &Value) -> Result<Value, StepEr
 
 impl Written<'_> {
     /// Finds an artifact's files. A component may change the address, and the hub does not know the pod's folders.
-    fn place(&self, name: &str, uri: Option<&str>) -> Place {
+    fn place(&self, step: &Step, name: &str, uri: Option<&str>) -> Place {
         let Some(uri) = uri.filter(|uri| !uri.is_empty()) else {
-            return self.own_place(name).unwrap_or(Place::Nowhere);
+            return self.own_place(step, name).unwrap_or(Place::Nowhere);
         };
         if uri.contains("://") {
             return Place::Address(uri.to_owned());
@@ -108,17 +109,47 @@ impl Written<'_> {
                     let path = below.strip_prefix(&[holder.version.as_str()]).unwrap_or(below).join("/");
                     Some(Place::Files { holder: holder.clone(), path })
                 }
-                None if OUTPUT_FOLDERS.contains(&names[at]) => self.own_place(&names[at + 1..].join("/")),
+                None if OUTPUT_FOLDERS.contains(&names[at]) => {
+                    self.own_place(step, &names[at + 1..].join("/"))
+                }
                 None => None,
             }
         });
         found.unwrap_or(Place::Nowhere)
     }
 
-    fn own_place(&self, path: &str) -> Option<Place> {
+    fn own_place(&self, step: &Step, path: &str) -> Option<Place> {
         let holder = self.own?.clone();
-        let exists = path.is_empty() || self.listing.paths.iter().any(|own| own == path);
+        let exists = path.is_empty() || !self.own_suffixes(step, path).is_empty();
         exists.then(|| Place::Files { holder, path: path.to_owned() })
+    }
+
+    /// Returns [`Artifact::suffixes`]. An input that is passed on keeps its own.
+    fn suffixes(&self, step: &Step, place: &Place) -> Vec<String> {
+        if let Some(input) = step.artifacts().find(|input| input.place == *place) {
+            return input.suffixes.clone();
+        }
+        let suffixes = match place {
+            Place::Files { holder, path } if Some(holder) == self.own && !path.is_empty() => {
+                self.own_suffixes(step, path)
+            }
+            _ => Vec::new(),
+        };
+        if suffixes == [""] { Vec::new() } else { suffixes }
+    }
+
+    /// Returns the endings of the entries whose names begin with a path. Of the outputs `model` and `model_card`, the
+    /// longer one gets `model_card.md`.
+    fn own_suffixes(&self, step: &Step, path: &str) -> Vec<String> {
+        let declared = &step.component.outputs;
+        let names = declared.parameters.keys().chain(declared.artifacts.keys()).map(String::as_str);
+        let longer = Vec::from_iter(names.chain([RESULT_FILE]).filter(|name| name.len() > path.len()));
+        let entries =
+            self.listing.paths.iter().filter(|entry| !longer.iter().any(|name| entry.starts_with(name)));
+        let endings = entries.filter_map(|entry| entry.strip_prefix(path));
+        let mut suffixes = Vec::from_iter(endings.filter(|ending| !ending.contains('/')).map(str::to_owned));
+        suffixes.sort();
+        suffixes
     }
 }
 

@@ -26,6 +26,8 @@ pub struct Run {
     pub bucket_secret: Option<String>,
     /// The name of the run whose results this one reuses.
     pub retry_of: Option<String>,
+    /// The ServiceAccount of all steps.
+    pub(crate) service_account: Option<String>,
     pub(crate) facts: Facts,
     pub(crate) metadata: Value,
     /// The placement options of all steps.
@@ -87,6 +89,7 @@ impl Run {
             caching: caching(&spec.field("cache"))?,
             bucket_secret: text("bucketSecret"),
             retry_of: text("retryOf"),
+            service_account: text("serviceAccountName"),
             facts,
             metadata: metadata.clone(),
             placement: spec.field("placement").value.clone(),

@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use muster_model::Uid;
 use serde_json::Value;
 
 use crate::definition::{Body, Component, Container, Importer};
 use crate::error::StepError;
+use crate::record::StepId;
 use crate::resolve::{Context, Facts};
 use crate::room::Room;
 use crate::template::Text;
@@ -32,11 +34,17 @@ pub struct Traits {
     pub may_cache: bool,
     /// Whether it runs after failures too, and so in every retry of its run.
     pub is_handler: bool,
+    /// The group whose exit handler it is, or is part of. Such a step also runs after a stop.
+    pub cleans_up: Option<GuardedGroup>,
     /// In an outline: how often it runs; `None` if a step decides that.
     pub times: Option<u64>,
     /// In an outline: whether a step decides if it runs.
     pub is_conditional: bool,
 }
+
+/// Names the tasks within one `with dsl.ExitHandler`, in one iteration of the loops around it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct GuardedGroup(StepId);
 
 /// The artifact that an importer names.
 #[derive(Clone, Debug)]
@@ -59,7 +67,13 @@ impl Step {
         let metadata = self.context().fill_all(metadata).as_object().cloned().unwrap_or_default();
         Some(Import {
             uri: plain_text(&uri),
-            artifact: Artifact { name, kind: kind.clone(), metadata, place: Place::Nowhere },
+            artifact: Artifact {
+                name,
+                kind: kind.clone(),
+                metadata,
+                place: Place::Nowhere,
+                suffixes: Vec::new(),
+            },
         })
     }
 
@@ -111,6 +125,19 @@ impl Step {
 
     pub(crate) fn context(&self) -> Context<'_> {
         Context { facts: self.facts.as_deref(), path: &self.path, inputs: &self.inputs, room: None }
+    }
+}
+
+impl GuardedGroup {
+    /// Returns the groups that contain a step.
+    pub fn around(path: &str) -> impl Iterator<Item = GuardedGroup> {
+        path.match_indices('/').filter_map(|(end, _)| GuardedGroup::at(&path[..end]))
+    }
+
+    /// Only the compiler's name for the group tells an exit handler from a task with `ignore_upstream_failure`.
+    pub(crate) fn at(path: &str) -> Option<GuardedGroup> {
+        let name = path.rsplit('/').next()?;
+        name.starts_with("exit-handler-").then(|| GuardedGroup(StepId::of(Uid(0), path)))
     }
 }
 

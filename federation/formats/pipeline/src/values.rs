@@ -42,6 +42,10 @@ pub struct Artifact {
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub metadata: Map<String, Value>,
     pub place: Place,
+    /// The endings that its step has added to its path, such as `.pkl`, in order. An empty one is the path itself, which
+    /// is not listed if it is alone.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub suffixes: Vec<String>,
 }
 
 /// Where the files of an artifact are.
@@ -145,6 +149,12 @@ impl Outputs {
 impl Artifact {
     pub const METRICS: &str = "system.Metrics";
     pub const MODEL: &str = "system.Model";
+
+    /// Returns the last name in its path.
+    pub fn file_name(&self) -> &str {
+        let Place::Files { path, .. } = &self.place else { return "" };
+        path.rsplit('/').next().unwrap_or_default()
+    }
 
     pub fn holder(&self) -> Option<&Holder> {
         if let Place::Files { holder, .. } = &self.place { Some(holder) } else { None }

@@ -16,7 +16,7 @@ use crate::limits::{RUN_TEXT_BYTES_MAX, STEPS_MAX};
 pub use crate::resolve::Failure;
 use crate::resolve::{Context, End, Facts, Surroundings, output_of, typed};
 use crate::room::Room;
-use crate::step::{Step, Traits};
+use crate::step::{GuardedGroup, Step, Traits};
 use crate::values::{Datum, Outputs, ParameterType, Values, quoted};
 
 /// The progress of one run.
@@ -106,8 +106,14 @@ impl Walk {
             end: None,
         };
         walk.parameters = walk.context("", parameters).with_defaults(&pipeline.root);
-        let traits =
-            Traits { retries: 0, may_cache: true, is_handler: false, times: Some(1), is_conditional: false };
+        let traits = Traits {
+            retries: 0,
+            may_cache: true,
+            is_handler: false,
+            cleans_up: None,
+            times: Some(1),
+            is_conditional: false,
+        };
         let inputs = walk.parameters.clone();
         let call = Call {
             component: Arc::clone(&pipeline.root),
@@ -220,6 +226,7 @@ impl Walk {
             may_cache: outer.may_cache
                 && (task.may_cache.unwrap_or(true) || mutant!(disabled_caches_are_used)),
             is_handler: outer.is_handler || task.is_handler,
+            cleans_up: outer.cleans_up.or_else(|| scope.group_guarded_by(task)),
             times: outer.times,
             is_conditional: outer.is_conditional || holds.is_none(),
         };
@@ -379,6 +386,11 @@ impl Walk {
 }
 
 impl Scope {
+    fn group_guarded_by(&self, task: &Task) -> Option<GuardedGroup> {
+        let need = task.needs.first().filter(|_| task.is_handler)?;
+        GuardedGroup::at(&format!("{}{}", self.prefix, graph_of(&self.component).tasks[*need].name))
+    }
+
     /// Of the branches of a `dsl.OneOf`, only one has run. An outline has the artifacts of all.
     fn outputs(&self) -> Values {
         let mut outputs = Values::new();

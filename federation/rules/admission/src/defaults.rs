@@ -36,6 +36,7 @@ pub fn complete(
         return Ok(None);
     }
     pin_models(state, kind, &key.namespace, object)?;
+    crate::pipeline_steps::check_settings(state, object)?;
     let (caveat, old) = match base {
         Base::New { uid, .. } => {
             copy_runtime(state, kind, &key.namespace, object);

@@ -4,8 +4,11 @@ use muster_core::State;
 use muster_kubeapi::kinds::labels;
 use muster_kubeapi::manifests::surroundings;
 use muster_kubeapi::pod_security::{ENFORCE, restrict};
-use muster_model::{Key, annotation};
+use muster_kubeapi::refusal::check_level;
+use muster_model::{Key, annotation, level};
 use serde_json::Value;
+
+use crate::verdict::Refusal;
 
 /// Without a request, all steps of a long loop would start at once on one machine.
 const CPU_REQUEST: &str = "250m";
@@ -19,6 +22,20 @@ pub fn mark_run(object: &mut Value) {
             *wish = "true".into();
         }
     }
+}
+
+/// Refuses the settings of a run or a schedule that an older leader would ignore, or fail the run for.
+pub fn check_settings(state: &State, object: &Value) -> Result<(), Refusal> {
+    let spec = match object["kind"].as_str() {
+        Some("PipelineRun") => &object["spec"],
+        Some("PipelineSchedule") => &object["spec"]["runTemplate"]["spec"],
+        _ => return Ok(()),
+    };
+    let config = spec["platform"]["platforms"]["kubernetes"]["pipelineConfig"].as_object();
+    if config.is_some_and(|config| !config.is_empty()) || !spec["serviceAccountName"].is_null() {
+        check_level(level::PIPELINE_HOLDS, state.feature_level())?;
+    }
+    Ok(())
 }
 
 /// Changes nothing in any other object. The defaults of a LimitRange go first.

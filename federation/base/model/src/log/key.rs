@@ -64,6 +64,8 @@ pub mod kinds {
     pub const STEP_RECORD: &str = "steprecords.muster.sh";
     /// A result that later steps may reuse, or the size and time of a kind of step; never served.
     pub const STEP_CACHE: &str = "stepcaches.muster.sh";
+    /// Keeps the files of one digest for the PipelineRun that owns it. Named `DIGEST:UID`; never served.
+    pub const HOLD: &str = "holds.muster.sh";
     /// The kinds from whose templates the hub creates jobs.
     pub const JOB_OWNERS: [&str; 7] = [
         CRON_JOB,

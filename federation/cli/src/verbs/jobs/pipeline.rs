@@ -173,7 +173,7 @@ async fn retry(args: RetryArgs) -> anyhow::Result<Exit> {
         return Err(Failure::negative(format!("run {} has not ended; {advice}", args.run)).into());
     }
     let corrected = args.file.as_deref().map(read_file).transpose()?;
-    let mut run = manifest::retry_of(&earlier, corrected.as_ref());
+    let mut run = muster_kubeapi::manifests::pipeline_run::retry_of(&earlier, corrected.as_ref());
     args.start.options.add_to(&mut run);
     start(run, &args.start).await
 }
@@ -249,7 +249,7 @@ async fn stop(args: StopArgs) -> anyhow::Result<Exit> {
     let patch = Bytes::from(json!({"spec": {"terminated": true}}).to_string());
     let body = Some(("application/merge-patch+json", patch));
     api.request_as(Method::PATCH, &run_path(&api, &args.run), "application/json", body).await?.json()?;
-    let ended = follow::until_end(&api, &args.run, |_| {}).await?;
+    let ended = follow::until_stopped(&api, &args.run).await?;
     say(&format!("pipelinerun/{}: {}", args.run, ended.run.phase));
     Ok(Exit::Done)
 }

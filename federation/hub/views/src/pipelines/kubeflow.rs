@@ -73,26 +73,21 @@ pub fn experiments(runs: &[Arc<Object>], query: &ListQuery) -> Result<Value, Str
 pub fn manifest(request: &Value, namespace: Option<&Object>) -> Result<Value, String> {
     let is_given = |value: &Value| !value.is_null() && *value != "";
     let config = &request["runtime_config"];
-    for (value, refusal) in [
-        (
-            &request["pipeline_version_reference"],
-            "pipeline_id: the hub stores no pipelines; give the compiled file",
-        ),
-        (&config["pipeline_root"], "pipeline_root: artifacts are in the hub's own store; leave it out"),
-        (
-            &request["service_account"],
-            "service_account: steps run as the namespace's default account; leave it out",
-        ),
-    ] {
-        if is_given(value) {
-            return Err(refusal.to_owned());
-        }
+    if is_given(&request["pipeline_version_reference"]) {
+        return Err("pipeline_id: the hub stores no pipelines; give the compiled file".to_owned());
     }
     let given = &request["pipeline_spec"];
     let mut spec =
         json!({"pipeline": given.get("pipeline_spec").unwrap_or(given), "parameters": config["parameters"]});
     if let Some(platform) = given.get("platform_spec") {
         spec["platform"] = platform.clone();
+    }
+    // It replaces the pipeline's own root, and gets the same warning.
+    if is_given(&config["pipeline_root"]) && spec["pipeline"].is_object() {
+        spec["pipeline"]["defaultPipelineRoot"] = config["pipeline_root"].clone();
+    }
+    if is_given(&request["service_account"]) {
+        spec["serviceAccountName"] = request["service_account"].clone();
     }
     for (name, field) in DEFAULTS {
         if let Some(value) = namespace.and_then(|namespace| annotation(namespace, name)) {
@@ -123,6 +118,7 @@ pub fn run(object: &Object) -> Value {
         "namespace": run.namespace,
         "storage_state": "AVAILABLE",
         "runtime_config": {"parameters": body["spec"]["parameters"]},
+        "service_account": body["spec"]["serviceAccountName"],
         "created_at": run.created_at,
         "scheduled_at": run.created_at,
         "finished_at": run.finished_at,

@@ -10,7 +10,10 @@ use muster_api::pipelines::{
 use muster_api::words::{PipelinePhase, StepState};
 use muster_core::State;
 use muster_kubeapi::kinds::{annotation, render};
-use muster_model::{FleetUse, MicroUsd, Object, TimeMs, annotation, kinds};
+use muster_model::{
+    DurationMs, FleetUse, Job, JobPhase, Key, MicroUsd, MissingOutputs, Object, Status, TimeMs, annotation,
+    kinds,
+};
 use muster_pipeline::{Leaf, Pipeline, Record, StepId, is_named, without_indexes};
 use serde_json::Value;
 
@@ -18,6 +21,8 @@ use crate::console::rows::{self, Columns};
 
 const RUNS_MAX: usize = 200;
 const STEPS_MAX: usize = 500;
+/// The reconciler repeats the Event of a waiting step more often than this.
+const WAIT_IS_OVER: DurationMs = DurationMs::from_secs(20);
 
 /// A step, and its exact cost.
 type Begun = (PipelineStep, MicroUsd);
@@ -48,11 +53,19 @@ pub fn summary(run: &Object, body: &Value) -> PipelineRunSummary {
 pub fn detail(state: &State, run: &Object, wanted: Option<&str>, now: TimeMs) -> PipelineRunDetail {
     let body = render::body(run);
     let summary = summary(run, &body);
-    let leaves = Pipeline::read(&body["spec"]).map(|pipeline| pipeline.leaves()).unwrap_or_default();
+    let pipeline = Pipeline::read(&body["spec"]).ok();
+    let leaves = pipeline.as_ref().map(Pipeline::leaves).unwrap_or_default();
+    let mut warnings = pipeline.map(|pipeline| pipeline.warnings).unwrap_or_default();
+    let has_ended = summary.phase != PipelinePhase::Running;
+    warnings.extend(obstacle(state, run, now).filter(|_| !has_ended));
     let mut of_nodes: Vec<Vec<Begun>> = vec![Vec::new(); leaves.len()];
     let positions: BTreeMap<&str, usize> =
         leaves.iter().enumerate().map(|(at, leaf)| (leaf.path.as_str(), at)).collect();
-    for (step, cost) in begun(state, run, now) {
+    for (mut step, cost) in begun(state, run, now) {
+        // The stop came between the end of its Job and its record.
+        if has_ended && step.state == StepState::Running {
+            step.state = StepState::Stopped;
+        }
         for (node, path) in nodes_of(&positions, &step.path) {
             of_nodes[node].push((PipelineStep { node: node as u32, path, ..step.clone() }, cost));
         }
@@ -75,10 +88,22 @@ pub fn detail(state: &State, run: &Object, wanted: Option<&str>, now: TimeMs) ->
         nodes,
         steps,
         more_steps,
+        warnings,
         outputs: serde_json::from_value(status["outputs"].clone()).unwrap_or_default(),
         outputs_tree: status["outputsTree"].as_str().map(str::to_owned),
         models: serde_json::from_value(status["models"].clone()).unwrap_or_default(),
     }
+}
+
+/// Returns the reason why steps get no Job now, such as a ResourceQuota. Only the run's Events have it.
+fn obstacle(state: &State, run: &Object, now: TimeMs) -> Option<String> {
+    let start = Key::new(kinds::EVENT, &run.key.namespace, &format!("{}.", run.key.name));
+    let later = state.list(&start.kind, Some(&run.key.namespace), Some(&start));
+    later.take_while(|object| object.key.name.starts_with(&*start.name)).find_map(|object| {
+        let Status::Event(event) = &object.status else { return None };
+        let is_wait = event.involved_uid == run.meta.uid && &*event.reason == "StepWaits";
+        (is_wait && now.since(event.last) < WAIT_IS_OVER).then(|| format!("a step waits: {}", event.message))
+    })
 }
 
 fn begun(state: &State, run: &Object, now: TimeMs) -> Vec<Begun> {
@@ -113,6 +138,7 @@ fn of_record(record: Record) -> Begun {
         duration_ms: record.duration_ms,
         cost: cost.to_string(),
         metrics: record.metrics,
+        retries: record.retries,
     };
     (step, cost)
 }
@@ -121,18 +147,27 @@ fn of_record(record: Record) -> Begun {
 fn of_job(state: &State, object: &Object, now: TimeMs) -> Option<Begun> {
     let job = object.job()?;
     let has_place = job.is_live() || job.is_finished();
+    let until = if let JobPhase::Finished(finish) = &job.phase { finish.at } else { now };
     let cost = Columns::new(state, &FleetUse::default(), now).cost(object);
     let step = PipelineStep {
         path: annotation(object, annotation::PIPELINE_STEP)?,
         state: if has_place { StepState::Running } else { StepState::Queued },
-        message: rows::lasting_obstacle(job).unwrap_or(rows::reason(job)).to_owned(),
+        message: message_of(job),
+        retries: Record::retries_of(job),
         job: Some(object.key.name.to_string()),
         cluster: rows::clusters(job).next().map(str::to_owned),
-        duration_ms: job.start_time.map_or(0, |start| now.since(start).0),
+        duration_ms: job.start_time.map_or(0, |start| until.since(start).0),
         cost: cost.to_string(),
         ..PipelineStep::default()
     };
     Some((step, cost))
+}
+
+fn message_of(job: &Job) -> String {
+    match MissingOutputs::message(&job.missing_outputs) {
+        Some(cause) if job.is_finished() => format!("its program has ended; {cause}"),
+        _ => rows::lasting_obstacle(job).unwrap_or(rows::reason(job)).to_owned(),
+    }
 }
 
 /// Returns the node of a step with the step's path. The record of a skipped or failed group counts for each node in it.
@@ -149,7 +184,9 @@ fn nodes_of(positions: &BTreeMap<&str, usize>, path: &str) -> Vec<(usize, String
 
 fn node(leaf: &Leaf, steps: &[Begun], idle: &StepState) -> PipelineNode {
     let all = || steps.iter().map(|(step, _)| step);
-    let notable = all().min_by_key(|step| rank(&step.state));
+    // Among the running steps of a loop, the one that waits for something has the longest message.
+    let detail = |step: &PipelineStep| if step.state == StepState::Running { step.message.len() } else { 0 };
+    let notable = all().min_by_key(|step| (rank(&step.state), Reverse(detail(step))));
     let mut counts = BTreeMap::new();
     all().for_each(|step| *counts.entry(step.state.to_string()).or_default() += 1);
     let clusters: BTreeSet<&String> = all().filter_map(|step| step.cluster.as_ref()).collect();
@@ -162,6 +199,7 @@ fn node(leaf: &Leaf, steps: &[Begun], idle: &StepState) -> PipelineNode {
         state: notable.map_or(idle, |step| &step.state).clone(),
         message: notable.map(|step| step.message.clone()).unwrap_or_default(),
         counts,
+        retries: all().map(|step| step.retries).sum(),
         clusters: clusters.into_iter().cloned().collect(),
         duration_ms: all().filter(|step| step.state != StepState::Cached).map(|step| step.duration_ms).sum(),
         cost: steps.iter().map(|(_, cost)| *cost).sum::<MicroUsd>().to_string(),

@@ -1,4 +1,4 @@
-//! Fixes the versions of a job's datasets, and keeps a replaced version for as long as jobs read it.
+//! Fixes the versions of a job's datasets, and keeps a replaced version for as long as jobs or pipelines read it.
 //!
 //! A job gets its versions at its creation. A dataset that has no files then, or that the job names only later, is fixed by the
 //! first grant.
@@ -136,6 +136,7 @@ impl Step<'_> {
     pub(super) fn is_read(&self, key: &Key, version: &Dataset) -> bool {
         let Some(data) = version.data_use(&key.name) else { return false };
         self.state.indexes.data_readers.contains_key(&(Arc::clone(&key.namespace), data))
+            || self.state.run_holding_version(key, version).is_some()
     }
 }
 

@@ -7,17 +7,18 @@ use muster_model::{
     RegisterModel, kinds,
 };
 use muster_pipeline::{Artifact, Outputs, Place, Record, Registration};
-use muster_pod::Template;
 use serde_json::{Value, json};
 
 use super::errand::{Errands, Part};
-use super::results::copy_of;
-use super::turn::{Halt, Turn, compose};
+use super::results::copies_of;
+use super::turn::{Halt, Turn, compose, read};
 use crate::writes;
 
 /// The longest output that a run's status shows, and the most of them. The store has all.
 const SHOWN_BYTES_MAX: usize = 1 << 10;
 const SHOWN_MAX: usize = 32;
+/// The most entries of outputs whose model is copied entry by entry. A longer listing may be incomplete.
+const LIFTED_MAX: usize = 1_000;
 
 /// What the steps of a run have left for its end.
 #[derive(Default)]
@@ -65,15 +66,15 @@ fn parts_of(turn: &Turn<'_>, outputs: &Outputs) -> Vec<Part> {
         let mut described = Vec::new();
         for (number, artifact) in artifacts.iter().enumerate() {
             let name = if artifacts.len() == 1 { output.clone() } else { format!("{output}-{number}") };
-            let part = copy_of(turn, &artifact.place, |_| name.replace('/', "-"));
+            let copies = copies_of(turn, artifact, &name.replace('/', "-"));
             let mut entry = json!({"type": artifact.kind, "metadata": artifact.metadata});
-            match (&part, &artifact.place) {
+            match (copies.first(), &artifact.place) {
                 (Some(Part::Copy { name, .. }), _) => entry["path"] = name.as_str().into(),
                 (_, Place::Address(address)) => entry["uri"] = address.as_str().into(),
                 (_, Place::Files { holder, .. }) => entry["digest"] = holder.digest.as_str().into(),
                 _ => {}
             }
-            parts.extend(part);
+            parts.extend(copies);
             described.push(entry);
         }
         index["artifacts"][output] = described.into();
@@ -99,13 +100,11 @@ fn register(
     if let Some(version) = versions.iter().find(|version| is_own(version)) {
         return Ok(version.number);
     }
-    let part = copy_of(turn, &artifact.place, |_| String::new());
-    let files = compose(
-        &harvest.errands,
-        "model",
-        vec![part.ok_or_else(|| refused("the store does not have its files"))?],
-        false,
-    )?;
+    let parts = model_parts(turn, artifact, &harvest.errands)?;
+    if parts.is_empty() {
+        return Err(refused("the store does not have its files"));
+    }
+    let files = compose(&harvest.errands, "model", parts, false)?;
     if files.bytes == 0 {
         return Err(refused("its files are empty"));
     }
@@ -136,21 +135,39 @@ fn register(
     }
 }
 
+/// Returns the files of a model. Servers expect the content of its folder at the top, also beside files with a suffix.
+fn model_parts(turn: &Turn<'_>, artifact: &Artifact, errands: &Errands) -> Result<Vec<Part>, Halt> {
+    let mut parts = copies_of(turn, artifact, artifact.file_name());
+    if let [Part::Copy { name, .. }] = &mut parts[..] {
+        name.clear();
+        return Ok(parts);
+    }
+    let (Place::Files { holder, path }, [_, others @ ..]) = (&artifact.place, &parts[..]) else {
+        return Ok(parts);
+    };
+    let paths = &read(errands, holder.root(), Vec::new())?.paths;
+    let folder = format!("{path}/");
+    let inside = paths.iter().filter_map(|entry| entry.strip_prefix(&folder));
+    let names = Vec::from_iter(inside.filter(|name| !name.contains('/')));
+    let is_taken = |part: &Part| matches!(part, Part::Copy { name, .. } if names.contains(&name.as_str()));
+    if names.is_empty() || paths.len() > LIFTED_MAX || others.iter().any(is_taken) {
+        return Ok(parts);
+    }
+    let lift = |name: &str| Part::Copy {
+        name: name.to_owned(),
+        root: holder.root(),
+        path: format!("{folder}{name}"),
+    };
+    Ok(names.into_iter().map(lift).chain(others.iter().cloned()).collect())
+}
+
 /// Describes the attempt that wrote an artifact. That of a cached step is gone with its own run.
 fn lineage(turn: &Turn<'_>, artifact: &Artifact) -> Option<Lineage> {
     let output =
         turn.state.output(&Key::new(kinds::TREE, turn.namespace(), artifact.holder()?.tree.as_ref()?))?;
     turn.state.find(&Key::run(&output.job, output.epoch))?;
     let job = turn.state.load(&output.job)?;
-    let body = muster_kubeapi::kinds::render::body(&job);
-    let image = Template::new(&body["spec"]["template"]).program().image();
-    Some(Lineage {
-        job: output.job.clone(),
-        epoch: output.epoch,
-        member: output.member.clone(),
-        user: job.meta.creator.0.clone(),
-        images: Vec::from_iter(image.map(Into::into)),
-        workdir: None,
-        inputs: output.inputs.data.clone(),
-    })
+    let inputs = output.inputs.data.clone();
+    let maker = crate::lineage::Maker { epoch: output.epoch, member: &output.member, index: None, inputs };
+    crate::lineage::of(turn.state, &job, maker)
 }

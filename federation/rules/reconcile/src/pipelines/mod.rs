@@ -6,15 +6,18 @@
 //!
 //! A walk moves on only by committed records, so a new leader repeats it from them, and no step succeeds twice.
 //! `runs` keeps each walk in memory, `steps` takes one step to its record, and `ending` ends the run.
+//! `holds` keeps its files until then, and `stopping` ends it early.
 
 mod ending;
 mod errand;
+mod holds;
 mod imports;
 mod reconciler;
 mod results;
 mod runs;
 mod sketch;
 mod steps;
+mod stopping;
 mod turn;
 
 pub use errand::{Done, Errand, ErrandId, Part};

@@ -1,14 +1,13 @@
-//! The part of a PipelineRun's reconciler that needs no walk: its changes, its termination, and its final status.
+//! The part of a PipelineRun's reconciler that needs no walk: its changes, its final status, and the time after.
 
 use muster_core::State;
-use muster_kubeapi::kinds::annotation;
 use muster_kubeapi::kinds::pipeline_run::{self, Phase};
-use muster_model::{Command, EventSeverity, Job, Key, Object, TimeMs, annotation, kinds};
-use muster_pipeline::{Record, StepState};
+use muster_kubeapi::kinds::render;
+use muster_model::{Command, EventSeverity, Key, Object, TimeMs, kinds};
+use muster_pipeline::Lifetime;
 use serde_json::{Value, json};
 
-use super::results;
-use super::turn::hidden;
+use super::holds;
 use crate::conditions::Condition;
 use crate::reconciler::{ChildChange, Plan, Reconciler};
 use crate::writes::{self, Uids, Write};
@@ -19,10 +18,10 @@ pub const WRITES_MAX: usize = 64;
 /// [`super::Runs`] plans the runs that go on. This plan is for the others.
 pub const RECONCILER: Reconciler = Reconciler {
     owner_kind: kinds::PIPELINE_RUN,
-    watched_kinds: &[kinds::JOB, kinds::STEP_RECORD],
+    watched_kinds: &[kinds::JOB, kinds::STEP_RECORD, kinds::HOLD],
     is_needed: |_| true,
     affected,
-    plan: terminate,
+    plan: clean_up,
 };
 
 fn affected(change: &ChildChange<'_>, _: &State) -> Vec<Key> {
@@ -37,34 +36,45 @@ fn affected(change: &ChildChange<'_>, _: &State) -> Vec<Key> {
     runs.map(|run| Key::new(kinds::PIPELINE_RUN, &change.key.namespace, &run.name)).collect()
 }
 
-/// Stops the Jobs of a terminated run. The run ends when their pods have.
-fn terminate(owner: &Object, state: &State, uids: &mut Uids, now: TimeMs) -> Plan {
-    if owner.meta.deletion.is_some() || pipeline_run::phase(owner) != Phase::Running {
+/// Releases the files of an ended run, and deletes its Jobs after their TTL.
+///
+/// As in Kubeflow, the TTL leaves the run itself, with its steps and artifacts.
+fn clean_up(owner: &Object, state: &State, _: &mut Uids, now: TimeMs) -> Plan {
+    if owner.meta.deletion.is_some() {
         return Plan::default();
     }
-    let keys = state
-        .dependents(owner.meta.uid)
-        .filter(|key| key.is(kinds::JOB) && key.namespace == owner.key.namespace);
-    let unfinished: Vec<_> =
-        keys.filter_map(|key| state.get(key)).filter(|it| !it.job().is_some_and(Job::is_finished)).collect();
-    let mut commands = Vec::new();
-    for job in unfinished.iter().filter(|job| job.meta.deletion.is_none()).take(WRITES_MAX / 2) {
-        let path = annotation(job, annotation::PIPELINE_STEP).unwrap_or_default();
-        let key = Record::key(owner, &path);
-        if state.get(&key).is_none() {
-            let record = Record { path, state: StepState::Stopped, ..results::of_job(state, job) };
-            commands.push(hidden(key, record.document(), Some(owner), state, uids));
-        }
-        commands.push(writes::delete(job));
+    let mut commands = Vec::from_iter(holds::releases(owner, state).take(WRITES_MAX));
+    let expiry = expiry_of_jobs(owner);
+    if commands.is_empty() && expiry.is_some_and(|at| at <= now) {
+        let children = state.dependents(owner.meta.uid);
+        let keys = children.filter(|key| key.is(kinds::JOB) && key.namespace == owner.key.namespace);
+        let jobs = keys.filter_map(|key| state.load(key)).filter(|job| job.meta.deletion.is_none());
+        commands.extend(jobs.take(WRITES_MAX).map(|job| writes::delete(&job)));
     }
-    if unfinished.is_empty() {
-        return end(owner, Phase::Terminated, "it was terminated", json!({}), now);
+    let next = expiry.filter(|at| *at > now);
+    Plan { writes: commands.into_iter().map(Write::of).collect(), refusals: Vec::new(), next }
+}
+
+fn expiry_of_jobs(run: &Object) -> Option<TimeMs> {
+    // A new leader looks at all ended runs, whose documents are large. Few have settings.
+    if !run.document.body_text(&run.key.name, "").contains(Lifetime::FIELD) {
+        return None;
     }
-    Plan { writes: commands.into_iter().map(Write::of).collect(), ..Plan::default() }
+    let lifetime = Lifetime::read(&render::body(run)["spec"]).ok()?;
+    let has_succeeded = pipeline_run::phase(run) == Phase::Succeeded;
+    let ttl = if has_succeeded { lifetime.after_success } else { lifetime.after_failure };
+    Some(pipeline_run::ended_at(run)?.plus(ttl?))
 }
 
 /// Writes a run's final status, which has these further fields, and its Event.
-pub fn end(owner: &Object, phase: Phase, message: &str, mut status: Value, now: TimeMs) -> Plan {
+pub fn end(
+    owner: &Object,
+    state: &State,
+    phase: Phase,
+    message: &str,
+    mut status: Value,
+    now: TimeMs,
+) -> Plan {
     let has_succeeded = phase == Phase::Succeeded;
     let name = if has_succeeded { "Complete" } else { "Failed" };
     let condition = Condition { name, holds: true, reason: phase.word(), message };
@@ -73,7 +83,10 @@ pub fn end(owner: &Object, phase: Phase, message: &str, mut status: Value, now: 
     status["observedGeneration"] = owner.meta.generation.into();
     status["conditions"] = json!([condition.after(&Value::Null, now)]);
     let command = writes::record(owner, writes::document_with_status(owner, status));
-    Plan { writes: vec![Write { command, report: event_of }], ..Plan::default() }
+    // Whoever waits for the end may remove files at once. The holds of a long loop go afterwards.
+    let mut writes = Vec::from_iter(holds::releases(owner, state).take(WRITES_MAX - 1).map(Write::of));
+    writes.push(Write { command, report: event_of });
+    Plan { writes, ..Plan::default() }
 }
 
 fn event_of(run: &Key, answer: &muster_model::Answer) -> Option<Command> {

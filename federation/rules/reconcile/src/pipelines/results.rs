@@ -7,7 +7,9 @@ use muster_model::{
     Capability, Command, Finish, JobPhase, Key, MissingOutputs, Object, Status, TreePurpose, kinds, mutant,
 };
 use muster_pipeline::results::{self, Listing, Written};
-use muster_pipeline::{self as pipeline, Caching, Estimate, Holder, Outputs, Place, Record, Step, StepState};
+use muster_pipeline::{
+    self as pipeline, Artifact, Caching, Estimate, Holder, Outputs, Place, Record, Step, StepState,
+};
 
 use super::errand::{Errands, Part};
 use super::turn::{Halt, Turn, compose, hidden, read};
@@ -23,6 +25,7 @@ const MESSAGE_CHARS_MAX: usize = 1_000;
 pub fn of_job(state: &State, object: &Object) -> Record {
     let mut record = Record { job: object.key.name.to_string(), ..Record::default() };
     record.cost_micro_usd = state.booked_cost(object).0;
+    record.retries = object.job().map_or(0, Record::retries_of);
     if let Some(finish) = finish_of(object) {
         record.cluster = finish.member.to_string();
         record.duration_ms = finish.at.since(finish.granted_at).0;
@@ -40,7 +43,9 @@ pub fn of_ended_job(
 ) -> Result<Record, Halt> {
     let (Some(job), Some(finish)) = (object.job(), finish_of(object)) else { return Err(Halt::Job) };
     if finish.failure.is_some() {
-        return Err(Halt::Failed(failure_of(turn.state, object, finish)));
+        let failure = failure_of(turn.state, object, finish);
+        let hint = pipeline::read_only_hint(step, &command.holders).unwrap_or_default();
+        return Err(Halt::Failed(failure + &hint));
     }
     match MissingOutputs::message(&job.missing_outputs).filter(|_| step.declares_outputs()) {
         Some(_) if MissingOutputs::reason(&job.missing_outputs) == MissingOutputs::KEPT => {
@@ -168,13 +173,22 @@ pub fn may_cache(caching: Caching, step: &Step, result: &Record) -> bool {
     is_allowed && step.traits.may_cache && !step.traits.is_handler && has_digests
 }
 
-/// Returns the part that copies an artifact into a new tree. `None` unless the hub's own store has its files.
-pub fn copy_of(turn: &Turn<'_>, place: &Place, name_of: impl Fn(&str) -> String) -> Option<Part> {
-    let Place::Files { holder, path } = place else { return None };
-    let tree = turn.state.tree(&Key::new(kinds::TREE, turn.namespace(), holder.tree.as_ref()?));
+/// Returns the parts that copy an artifact into a new tree under this name, each with its suffix. There are none unless the
+/// hub's own store has its files.
+pub fn copies_of(turn: &Turn<'_>, artifact: &Artifact, name: &str) -> Vec<Part> {
+    let Place::Files { holder, path } = &artifact.place else { return Vec::new() };
+    let Some(tree) = &holder.tree else { return Vec::new() };
+    let tree = turn.state.tree(&Key::new(kinds::TREE, turn.namespace(), tree));
     if tree.is_some_and(|tree| matches!(tree.purpose, TreePurpose::Bucket(_))) {
-        return None;
+        return Vec::new();
     }
-    let file = path.rsplit('/').next().unwrap_or_default();
-    Some(Part::Copy { name: name_of(file), root: holder.root(), path: path.clone() })
+    let copy = |suffix: &str| Part::Copy {
+        name: format!("{name}{suffix}"),
+        root: holder.root(),
+        path: format!("{path}{suffix}"),
+    };
+    if artifact.suffixes.is_empty() {
+        return vec![copy("")];
+    }
+    artifact.suffixes.iter().map(|suffix| copy(suffix)).collect()
 }

@@ -9,7 +9,7 @@ use muster_kubeapi::kinds::render;
 use muster_model::{
     Command, DurationMs, EventSeverity, Key, Object, Revision, TimeMs, TreeCommand, Uid, kinds, mutant,
 };
-use muster_pipeline::{Failure, Next, Outputs, Record, Run, StepId, StepState, Walk};
+use muster_pipeline::{Failure, GuardedGroup, Next, Outputs, Record, Run, StepId, StepState, Walk};
 use serde_json::json;
 
 use super::ending::{self, Harvest};
@@ -17,7 +17,8 @@ use super::errand::{Done, Errand, ErrandId, Errands};
 use super::reconciler::{WRITES_MAX, end};
 use super::results::record_write;
 use super::sketch::{Sketch, sketch};
-use super::steps::Open;
+use super::steps::{Open, STOPPED};
+use super::stopping::Stop;
 use super::turn::{Halt, Turn};
 use crate::reconciler::Plan;
 use crate::writes::{self, Uids, Write};
@@ -51,6 +52,9 @@ struct Memory {
 
 struct Progress {
     walk: Walk,
+    stop: Option<Stop>,
+    /// The `dsl.ExitHandler` groups in which a step has begun. Only their handlers run after a stop.
+    entered: BTreeSet<GuardedGroup>,
     open: BTreeMap<StepId, Open>,
     /// The open steps that may get further.
     due: BTreeSet<StepId>,
@@ -89,17 +93,22 @@ impl Runs {
             return None;
         }
         if let Err(reason) = self.recall(owner, state)? {
-            return Some((end(owner, Phase::Failed, &reason, json!({}), now), Vec::new()));
+            return Some((end(owner, state, Phase::Failed, &reason, json!({}), now), Vec::new()));
         }
         let Memory { run, sketches, progress, .. } = self.by_key.get_mut(&owner.key)?;
         let mut turn = Turn { owner, run, sketches, state, uids, policies: &mut self.policies, now };
+        let deadline = progress.follow_deadline(&turn);
+        if let Some(plan) = progress.stop.and_then(|stop| stop.plan(&mut turn)) {
+            progress.has_written = false;
+            return Some((plan, Vec::new()));
+        }
         let mut work = Work::default();
         progress.advance(&mut turn, &mut work);
         let ending = if work.commands.is_empty() { progress.end(&turn, &mut work) } else { None };
         let id = |step| ErrandId { run: owner.key.clone(), uid: owner.meta.uid, step };
         let errands = work.errands.into_iter().map(|(step, errand)| (id(step), errand)).collect();
         progress.has_written = !work.commands.is_empty();
-        let next = progress.resumption.into_iter().chain([progress.renewal]).min();
+        let next = progress.resumption.into_iter().chain(deadline).chain([progress.renewal]).min();
         let plan =
             Plan { writes: work.commands.into_iter().map(Write::of).collect(), refusals: Vec::new(), next };
         Some((ending.unwrap_or(plan), errands))
@@ -116,13 +125,13 @@ impl Runs {
             return None;
         }
         let manifest = render::value(&KIND, owner);
-        if manifest["spec"]["terminated"] == true {
-            return None;
-        }
-        let memory = match known.map_or_else(|| Memory::new(owner, &manifest, state), Ok) {
+        let mut memory = match known.map_or_else(|| Memory::new(owner, &manifest, state), Ok) {
             Ok(memory) => memory,
             Err(reason) => return Some(Err(reason)),
         };
+        if manifest["spec"]["terminated"] == true {
+            memory.progress.begin_stop(Stop::Terminated);
+        }
         self.by_key.insert(owner.key.clone(), Memory { revision: owner.meta.revision, ..memory });
         Some(Ok(()))
     }
@@ -172,6 +181,8 @@ impl Memory {
         let run = Run::read(manifest, owner.meta.created).map_err(|refusal| refusal.to_string())?;
         let progress = Progress {
             walk: run.walk(),
+            stop: None,
+            entered: BTreeSet::new(),
             open: BTreeMap::new(),
             due: BTreeSet::new(),
             deferred: BTreeSet::new(),
@@ -190,6 +201,22 @@ impl Memory {
 }
 
 impl Progress {
+    /// Stops a run that has passed its deadline. Returns a deadline that is still ahead.
+    fn follow_deadline(&mut self, turn: &Turn<'_>) -> Option<TimeMs> {
+        let limit = turn.run.pipeline.lifetime.deadline.filter(|_| self.stop.is_none())?;
+        let deadline = turn.owner.meta.created.plus(limit);
+        if deadline > turn.now {
+            return Some(deadline);
+        }
+        self.begin_stop(Stop::Deadline(limit));
+        None
+    }
+
+    fn begin_stop(&mut self, stop: Stop) {
+        self.stop = Some(stop);
+        self.due.extend(self.open.keys());
+    }
+
     fn advance(&mut self, turn: &mut Turn<'_>, work: &mut Work) {
         if self.resumption.take_if(|at| *at <= turn.now).is_some() {
             self.due.append(&mut self.deferred);
@@ -223,6 +250,7 @@ impl Progress {
                 self.due.insert(id);
                 return true;
             }
+            Some(Next::Skipped(_)) if self.stop.is_some() => return true,
             Some(Next::Skipped(path)) => Record { path, state: StepState::Skipped, ..Record::default() },
             Some(Next::Failed(Failure { path, message })) => {
                 Record { path, message, state: StepState::Failed, ..Record::default() }
@@ -238,8 +266,13 @@ impl Progress {
     /// Returns the step if it has written.
     fn advance_step(&mut self, id: StepId, turn: &mut Turn<'_>, work: &mut Work) -> Option<StepId> {
         let open = self.open.get_mut(&id).filter(|open| !open.errands.is_waiting())?;
-        match open.advance(turn) {
-            Ok((record, outputs)) => self.finish(id, turn, work, &record, outputs),
+        let cleans_up = open.step.traits.cleans_up.is_some_and(|group| self.entered.contains(&group));
+        let advanced = if self.stop.is_none() || cleans_up { open.advance(turn) } else { open.stop(turn) };
+        match advanced {
+            Ok((record, outputs)) => {
+                self.entered.extend(GuardedGroup::around(&open.step.path));
+                self.finish(id, turn, work, &record, outputs);
+            }
             Err(Halt::Failed(message)) => {
                 let record = Record { state: StepState::Failed, message, ..Record::default() };
                 self.finish(id, turn, work, &record, Outputs::default());
@@ -274,6 +307,9 @@ impl Progress {
         let Some(Open { ticket, step, .. }) = self.open.remove(&id) else { return };
         let failure = |message: String| Err(Failure { path: step.path.clone(), message });
         self.large_bytes += record.stored_outputs.as_ref().map_or(0, |holder| holder.bytes);
+        if record.state == StepState::Stopped {
+            return self.walk.finish(ticket, failure(STOPPED.to_owned()));
+        }
         if !record.has_result() {
             return self.walk.finish(ticket, failure(record.message.clone()));
         }
@@ -298,15 +334,28 @@ impl Progress {
 
     /// Returns the plan that writes the final status, once nothing else is left to do.
     fn end(&mut self, turn: &Turn<'_>, work: &mut Work) -> Option<Plan> {
-        let failed = |message: &str| Some(end(turn.owner, Phase::Failed, message, json!({}), turn.now));
-        let outputs = match self.walk.result()? {
+        let failed =
+            |message: &str| Some(end(turn.owner, turn.state, Phase::Failed, message, json!({}), turn.now));
+        let result = self.walk.result()?;
+        // A deadline that has stopped no step takes nothing from the run.
+        if let Some(stop) = self.stop.filter(|stop| *stop == Stop::Terminated || result.is_err()) {
+            return Some(stop.end(turn));
+        }
+        let outputs = match result {
             Ok(_) if self.harvest.errands.is_waiting() => return None,
             Ok(outputs) => outputs,
             Err(Failure { path, message }) => return failed(&format!("step {path} has failed: {message}")),
         };
         match ending::succeed(turn, &outputs, &self.harvest) {
             Ok(status) => {
-                return Some(end(turn.owner, Phase::Succeeded, "all steps have succeeded", status, turn.now));
+                return Some(end(
+                    turn.owner,
+                    turn.state,
+                    Phase::Succeeded,
+                    "all steps have succeeded",
+                    status,
+                    turn.now,
+                ));
             }
             Err(Halt::Failed(message) | Halt::Later(message)) => return failed(&message),
             Err(Halt::Write(commands)) => work.commands.extend(commands),

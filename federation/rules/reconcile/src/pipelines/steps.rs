@@ -3,16 +3,18 @@
 use std::sync::Arc;
 
 use muster_model::{Added, BucketSource, Command, Key, Put, Rejection, Spec, kinds, mutant};
-use muster_pipeline::{self as pipeline, Import, Outputs, Place, Record, Step, StepState, Ticket};
+use muster_pipeline::{self as pipeline, Artifact, Import, Outputs, Place, Record, Step, StepState, Ticket};
 use serde_json::Value;
 
 use super::errand::{Errand, Errands, Part};
 use super::turn::{Halt, Turn, compose, read, stored};
-use super::{imports, results, sketch};
+use super::{holds, imports, results, sketch};
 use crate::writes;
 
 /// The most stored trees that a Job reads one by one. More are joined, as each is a transfer and a mount.
 const HOLDERS_MAX: usize = 16;
+/// The failure of a stopped step, as an exit handler reads it.
+pub const STOPPED: &str = "its run was stopped";
 
 /// A step that has begun, and has no committed record yet.
 pub struct Open {
@@ -36,11 +38,30 @@ impl Open {
             Err(Halt::Failed(message)) => self.failure(turn, message),
             Err(halt) => return Err(halt),
         };
+        let digests = holds::digests_of(turn, &record);
+        holds::take(turn, digests)?;
         Err(Halt::Write(results::writes(
             turn,
             &self.step,
             &Record { path: self.step.path.clone(), ..record },
         )))
+    }
+
+    /// Like [`Open::advance`] in a stopped run: a step that has not begun fails without a Job or a record.
+    pub fn stop(&mut self, turn: &mut Turn<'_>) -> Result<(Record, Outputs), Halt> {
+        if turn.state.get(&Record::key(turn.owner, &self.step.path)).is_some() {
+            return self.advance(turn);
+        }
+        let job = turn.state.load(&self.job_key(turn)).ok_or_else(|| Halt::Failed(STOPPED.to_owned()))?;
+        match self.advance(turn) {
+            // Its program has ended, and its outputs could wait for room without end.
+            Err(Halt::Job) if self.step.traits.cleans_up.is_none() => {
+                let path = self.step.path.clone();
+                let record = Record { path, state: StepState::Stopped, ..results::of_job(turn.state, &job) };
+                Err(Halt::Write(vec![results::record_write(turn, &record)]))
+            }
+            advanced => advanced,
+        }
     }
 
     fn outputs_of(&self, mut record: Record) -> Result<(Record, Outputs), Halt> {
@@ -79,14 +100,19 @@ impl Open {
             return Err(Halt::Failed("its Job was deleted".to_owned()));
         }
         match reusable(turn, &self.step, &command) {
-            Some(earlier) => Ok(Record { state: StepState::Cached, cost_micro_usd: 0, ..earlier }),
+            Some(earlier) => {
+                Ok(Record { state: StepState::Cached, cost_micro_usd: 0, retries: 0, ..earlier })
+            }
             None => Err(Halt::Write(vec![self.create_job(turn, command)?])),
         }
     }
 
-    fn import(&self, turn: &Turn<'_>) -> Result<Record, Halt> {
+    fn import(&self, turn: &mut Turn<'_>) -> Result<Record, Halt> {
         let Some(import) = self.step.import() else { return Ok(Record::default()) };
         let place = place_of(turn, &import, &self.errands)?;
+        if let Place::Files { holder, .. } = &place {
+            holds::take(turn, [holder.root()].into())?;
+        }
         let message = match &place {
             Place::Files { holder, .. } if holder.tree.is_none() => {
                 format!("dataset {} {}", holder.dataset, holder.version)
@@ -149,20 +175,19 @@ impl Open {
         if command.holders.len() <= HOLDERS_MAX {
             return Ok(command);
         }
-        let part_of =
-            |number: usize, place: &Place| results::copy_of(turn, place, |file| format!("{number}-{file}"));
-        let parts = self
-            .step
-            .artifacts()
-            .enumerate()
-            .filter_map(|(number, artifact)| part_of(number, &artifact.place));
+        let name_of = |number: usize, artifact: &Artifact| format!("{number}-{}", artifact.file_name());
+        let parts_of = |number: usize, artifact: &Artifact| {
+            results::copies_of(turn, artifact, &name_of(number, artifact))
+        };
+        let parts =
+            self.step.artifacts().enumerate().flat_map(|(number, artifact)| parts_of(number, artifact));
         let holder = compose(&self.errands, "inputs", parts.collect(), false)?;
         let mut step = self.step.clone();
         let mut numbers = 0..;
         step.move_artifacts(|artifact| {
-            match numbers.next().and_then(|number| part_of(number, &artifact.place)) {
-                Some(Part::Copy { name, .. }) => Place::Files { holder: holder.clone(), path: name },
-                _ => artifact.place.clone(),
+            match numbers.next().filter(|number| !parts_of(*number, artifact).is_empty()) {
+                Some(number) => Place::Files { holder: holder.clone(), path: name_of(number, artifact) },
+                None => artifact.place.clone(),
             }
         });
         Ok(pipeline::Command::of(&step).unwrap_or(command))

@@ -1,6 +1,6 @@
 //! Shows a run until it ends, across short outages of the hub.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use indicatif::{ProgressBar, ProgressStyle};
@@ -22,17 +22,23 @@ pub async fn follow(api: &Api, name: &str) -> Result<(), Failure> {
     let bar = ProgressBar::no_length()
         .with_style(ProgressStyle::with_template("{msg}").expect("a constant template"));
     let mut printed = BTreeMap::new();
+    let mut warned = BTreeSet::new();
     let show = |detail: &PipelineRunDetail| {
         if !bar.is_hidden() {
             return bar.set_message(tables::run(detail, Paint::stdout()));
         }
         for node in detail.nodes.iter().filter(|node| node.state != StepState::Pending) {
-            if printed.insert(node.path.clone(), node.state.clone()).as_ref() != Some(&node.state) {
+            let is_held_up = node.state == StepState::Running && tables::is_waiting(node);
+            let seen = (node.state.clone(), is_held_up);
+            if printed.insert(node.path.clone(), seen.clone()) != Some(seen) {
                 warn(
                     harmless(&format!("{}: {}; {}", node.path, node.state, node.message))
                         .trim_end_matches("; "),
                 );
             }
+        }
+        for warning in detail.warnings.iter().filter(|warning| warned.insert((*warning).clone())) {
+            warn(&harmless(warning));
         }
     };
     let ended = until_end(api, name, show).await;
@@ -47,6 +53,22 @@ pub async fn follow(api: &Api, name: &str) -> Result<(), Failure> {
             advice(api, &ended)
         ))),
     }
+}
+
+/// Waits for the end of a stopped run, and names the exit handlers that delay it.
+pub async fn until_stopped(api: &Api, name: &str) -> Result<PipelineRunDetail, Failure> {
+    let mut named = BTreeSet::new();
+    let show = |detail: &PipelineRunDetail| {
+        let active =
+            detail.steps.iter().filter(|step| matches!(step.state, StepState::Queued | StepState::Running));
+        let handlers = active
+            .filter(|step| detail.nodes.get(step.node as usize).is_some_and(|node| node.is_exit_handler));
+        for job in handlers.filter_map(|step| step.job.as_ref()).filter(|job| named.insert((*job).clone())) {
+            let delete = format!("muster delete job/{job} -n {}", api.namespace);
+            warn(&harmless(&format!("waiting for an exit handler; `{delete}` ends it")));
+        }
+    };
+    until_end(api, name, show).await
 }
 
 /// Passes each state of a run that goes on to `show`, and returns the last one.

@@ -39,7 +39,7 @@ pub fn run(detail: &PipelineRunDetail, paint: Paint) -> String {
     let drawing = lanes::draw(&Vec::from_iter(needs));
     let row = |(position, (node, lanes)): (usize, (&PipelineNode, String))| {
         let single = detail.steps.iter().find(|step| step.node as usize == position && !node.is_in_loop);
-        let note = if is_waiting(node) { String::new() } else { note(&node.message, single) };
+        let note = note(if is_waiting(node) { "" } else { &node.message }, node.retries, single);
         let [time, cost] = usage(&node.clusters, node.duration_ms, &node.cost);
         vec![
             lanes,
@@ -65,6 +65,7 @@ pub fn run(detail: &PipelineRunDetail, paint: Paint) -> String {
     );
     let waiting = detail.nodes.iter().filter(|node| is_waiting(node));
     results.extend(waiting.map(|node| ("Waits", harmless(&format!("{}: {}", node.path, node.message)))));
+    results.extend(detail.warnings.iter().map(|warning| ("Warning", harmless(warning))));
     results.extend(detail.models.iter().map(|version| ("Model", harmless(version))));
     format!(
         "{headline}\n{}{}",
@@ -84,7 +85,7 @@ pub fn steps(detail: &PipelineRunDetail, paint: Paint) -> String {
             time,
             cost,
             job,
-            note(&step.message, Some(step)),
+            note(&step.message, step.retries, Some(step)),
         ]
     });
     let table = grid(&["STEP", "STATE", "CLUSTER", "TIME", "COST", "JOB", "NOTE"], &Vec::from_iter(rows));
@@ -140,8 +141,12 @@ fn planned(step: &StepPlan) -> Vec<String> {
 }
 
 /// The reason of a wait is too long for a column.
-fn is_waiting(node: &PipelineNode) -> bool {
-    node.state == StepState::Queued && !node.message.is_empty()
+pub fn is_waiting(node: &PipelineNode) -> bool {
+    match node.state {
+        StepState::Queued => !node.message.is_empty(),
+        StepState::Running => node.message.len() > NOTE_CHARS_MAX,
+        _ => false,
+    }
 }
 
 fn state(node: &PipelineNode, paint: Paint) -> String {
@@ -159,11 +164,17 @@ fn usage(clusters: &[String], duration_ms: u64, cost: &str) -> [String; 2] {
     if clusters.is_empty() { Default::default() } else { [DurationMs(duration_ms).short(), dollars(cost)] }
 }
 
-fn note(message: &str, step: Option<&PipelineStep>) -> String {
+fn note(message: &str, retries: u32, step: Option<&PipelineStep>) -> String {
     let metrics =
         step.into_iter().flat_map(|step| &step.metrics).map(|(name, value)| format!("{name}={value}"));
     let note =
         harmless(&if message.is_empty() { Vec::from_iter(metrics).join(" ") } else { message.to_owned() });
+    let separator = if note.is_empty() { "" } else { "; " };
+    let note = match retries {
+        0 => note,
+        1 => format!("1 retry{separator}{note}"),
+        _ => format!("{retries} retries{separator}{note}"),
+    };
     match note.char_indices().nth(NOTE_CHARS_MAX) {
         Some((end, _)) => format!("{}...", &note[..end]),
         None => note,
