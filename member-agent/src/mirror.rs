@@ -136,6 +136,7 @@ fn containers(
         last: None,
         restarts: 0,
         ready: None,
+        image_digest: None,
     };
     let inits = template.init_containers().filter_map(Container::name).map(|name| waiting(name, true));
     let mains = template.main_containers().filter_map(Container::name).map(|name| waiting(name, false));
@@ -157,6 +158,7 @@ fn container_mirror(status: &ContainerStatus) -> ContainerMirror {
         last: status.last.as_ref().map(container_end),
         restarts: status.restarts,
         ready: status.ready,
+        image_digest: status.image_digest.clone(),
     }
 }
 

@@ -44,6 +44,12 @@ agent() {
     until_ready "$1"
 }
 
+# has_digest JOB NAME:TAG: the hub knows the digest that the registry has for that tag.
+has_digest() {
+    local link=registry/docker/registry/v2/repositories/${2%:*}/_manifests/tags/${2#*:}/current/link
+    eventually prints "digests.:..$(<"$link")..,.name.:.$REGISTRY/$2" kubectl get --raw "/muster/v1/namespaces/default/jobs/$1/provenance"
+}
+
 # containerd_pull SOCKET IMAGE...
 containerd_pull() {
     for image in "${@:2}"; do

@@ -22,7 +22,8 @@ agent one "$NODES, images: {$IMAGES, hostCommands: true}"
 agent two "$NODES, images: {$IMAGES}"
 two=$AGENT
 prints 'runs on one, two; it is ignored on plain' private base:1 --plan -- true
-private base:1 --region two -- test ! -e "$CHECKOUT"
+private base:1 --name inside --region two -- test ! -e "$CHECKOUT"
+has_digest inside base:1
 eventually prints 'now, on two.*is cached on two; it runs on one' private base:1 --plan -- true
 run --region one -- test -e "$CHECKOUT"
 

@@ -27,7 +27,8 @@ private base:2 --nodes 2 --env 'TEXT=a $(b) "c"' --output seen -- sh -c \
 prints '^old a \$\(b\) "c" [0-3].old a \$\(b\) "c" [0-3]$' cat seen/*/line
 # Another tag of the same digest needs no second pull.
 pulled=$(ls -i "$STATE"/slurm/images/*.sif)
-prints old private base:latest -- cat /version
+prints old private base:latest --name newest -- cat /version
+has_digest newest base:latest
 test "$(ls -i "$STATE"/slurm/images/*.sif)" = "$pulled"
 muster run -- test -e /usr/bin/sbatch
 prints 'job.batch/driver' private base:2 --name driver --hub-access -- muster get jobs -o name

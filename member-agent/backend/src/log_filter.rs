@@ -157,6 +157,7 @@ mod tests {
             state,
             last,
             ready: None,
+            image_digest: None,
         };
         let previous = |container: ContainerStatus| {
             LogOptions::default().of_previous_run(&container).map(|options| read(&options))

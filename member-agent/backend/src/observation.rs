@@ -84,6 +84,7 @@ mod tests {
             state,
             last: None,
             ready: None,
+            image_digest: None,
         };
         let record = ExitRecord {
             started_at_ms: Some(1),

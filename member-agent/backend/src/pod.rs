@@ -294,6 +294,7 @@ mod tests {
             },
             last: None,
             ready: None,
+            image_digest: None,
         };
         let (fetch, main) = (container("fetch", true, true), |runs| container("main", false, runs));
         for (containers, want) in [

@@ -23,7 +23,19 @@ pub struct LastPulls(pub PathBuf);
 #[derive(Serialize, Deserialize)]
 pub struct LastPull {
     pub digest: String,
+    /// Older agents did not record it.
+    pub named_digest: Option<String>,
     pub config: Config,
+}
+
+impl From<&Resolved> for LastPull {
+    fn from(image: &Resolved) -> LastPull {
+        LastPull {
+            digest: image.digest.clone(),
+            named_digest: Some(image.named_digest.clone()),
+            config: image.config.clone(),
+        }
+    }
 }
 
 impl LastPulls {
@@ -38,7 +50,7 @@ impl LastPulls {
     /// Stores an answer, and deletes the oldest ones beyond the limit. A record that a crash has torn counts as absent.
     pub fn remember(&self, request: &Request, image: &Resolved) -> io::Result<()> {
         fs::create_dir_all(&self.0)?;
-        let record = LastPull { digest: image.digest.clone(), config: image.config.clone() };
+        let record = LastPull::from(image);
         fs::write(self.path(request, image.login_fingerprint.as_deref()), serde_json::to_vec(&record)?)?;
         let mut records: Vec<PathBuf> = fs::read_dir(&self.0)?.flatten().map(|entry| entry.path()).collect();
         records.sort_by_cached_key(|path| Reverse(written(path)));
@@ -70,6 +82,7 @@ mod tests {
                 registry: String::new(),
                 repository: String::new(),
                 digest: "sha256:1".to_owned(),
+                named_digest: "sha256:2".to_owned(),
                 config: Config::default(),
                 login: None,
                 login_fingerprint: login.map(str::to_owned),

@@ -19,6 +19,8 @@ pub struct Resolved {
     pub registry: String,
     pub repository: String,
     pub digest: String,
+    /// The digest to which its name points, which may be that of a list of platforms.
+    pub named_digest: String,
     pub config: Config,
     /// The user and password that were accepted.
     pub login: Option<(String, String)>,
@@ -62,12 +64,13 @@ impl Resolver {
             RegistryAuth::Basic(user, password) => Some((user.clone(), password.clone())),
             _ => None,
         };
-        let Known { digest, config, .. } = self.look_up(source.reference.whole(), session).await?;
+        let Known { named_digest, digest, config } = self.look_up(source.reference.whole(), session).await?;
         Ok(Resolved {
             registry: source.reference.registry().to_owned(),
             repository: source.reference.repository().to_owned(),
             config,
             digest,
+            named_digest,
             login,
             login_fingerprint: source.login.as_ref().map(Login::fingerprint),
         })

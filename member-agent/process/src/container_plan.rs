@@ -18,4 +18,5 @@ pub struct ContainerPlan {
     pub tty: bool,
     pub limits: Limits,
     pub image: Option<Container>,
+    pub image_digest: Option<String>,
 }

@@ -29,6 +29,7 @@ pub struct Lifecycle {
 struct Container {
     name: String,
     role: ContainerRole,
+    image_digest: Option<String>,
     state: State,
     restarts: u32,
     /// Restarts since the backoff was last reset.
@@ -48,6 +49,7 @@ impl Lifecycle {
         let containers = specs.iter().map(|spec| Container {
             name: spec.name.clone(),
             role: spec.role,
+            image_digest: spec.image_digest.clone(),
             state: State::Waiting { from_boot_ms: 0 },
             restarts: 0,
             in_row: 0,
@@ -196,6 +198,7 @@ impl Container {
             state,
             last: self.last.clone(),
             ready: None,
+            image_digest: self.image_digest.clone(),
         }
     }
 }

@@ -30,6 +30,7 @@ fn spec(text: &str) -> ContainerSpec {
         image: None,
         cgroup: None,
         cgroup_limits: None,
+        image_digest: None,
     }
 }
 

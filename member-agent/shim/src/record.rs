@@ -60,6 +60,9 @@ pub struct ContainerStatus {
     /// The result of the readiness probe, or `None` if probes are not run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready: Option<bool>,
+    /// The digest by which its image can be pulled again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image_digest: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

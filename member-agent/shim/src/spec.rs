@@ -228,6 +228,9 @@ pub struct ContainerSpec {
     /// Its image, with its mounts and its user. `None` runs the command on the machine.
     #[serde(default)]
     pub image: Option<Container>,
+    /// The digest by which its image can be pulled again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image_digest: Option<String>,
     /// The cgroup that holds its limits. The agent creates and removes it.
     #[serde(default)]
     pub cgroup: Option<Cgroup>,

@@ -44,6 +44,7 @@ type Pull = SharedFuture<BoxFuture<'static, (Result<Pulled, String>, Instant)>>;
 
 #[derive(Clone)]
 struct Pulled {
+    digest: String,
     file: PathBuf,
     config: Config,
     can_overlay: bool,
@@ -166,6 +167,7 @@ impl Images {
             runtime: self.runtime.clone(),
             working_dir: take_over(container, &pulled.config, has_workdir),
             file: pulled.file,
+            digest: Some(pulled.digest),
             binds: self.binds(),
             has_writable_root: pulled.can_overlay && !wants_read_only,
         }
@@ -215,7 +217,8 @@ impl Images {
         };
         let file = self.file_of(&image.digest);
         let can_overlay = self.can_overlay(&file).await;
-        Ok(Pulled { file, config: image.config, can_overlay, outage })
+        let digest = image.named_digest.unwrap_or(image.digest);
+        Ok(Pulled { digest, file, config: image.config, can_overlay, outage })
     }
 
     async fn cached(&self, request: &Request) -> Option<LastPull> {
@@ -233,7 +236,7 @@ impl Images {
                 self.convert(&image, &file).await?;
             }
         }
-        let fetched = LastPull { digest: image.digest.clone(), config: image.config.clone() };
+        let fetched = LastPull::from(&image);
         let (last_pulls, request) = (self.last_pulls.clone(), request.clone());
         if let Err(error) = blocking(move || last_pulls.remember(&request, &image)).await {
             tracing::warn!(%error, "cannot record a pull, so the image will need its registry");

@@ -86,6 +86,8 @@ pub(crate) struct TaskImage {
     pub(crate) binds: Vec<String>,
     #[serde(default)]
     pub(crate) has_writable_root: bool,
+    /// Older agents did not record it.
+    pub(crate) digest: Option<String>,
 }
 
 /// The agent's words to the keeper of one pod.

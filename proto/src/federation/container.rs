@@ -20,6 +20,8 @@ pub struct ContainerMirror {
     pub restarts: u32,
     /// Result of the readiness probe; `None` if the member runs no probes.
     pub ready: Option<bool>,
+    /// The digest by which its image can be pulled again, if the member knows it.
+    pub image_digest: Option<String>,
 }
 
 /// The state of a container.
@@ -74,6 +76,7 @@ impl From<&ContainerMirror> for pb::ContainerMirror {
             last: container.last.as_ref().map(Into::into),
             restarts: container.restarts,
             ready: container.ready,
+            image_digest: container.image_digest.clone(),
         }
     }
 }
@@ -96,6 +99,7 @@ impl TryFrom<pb::ContainerMirror> for ContainerMirror {
             last: container.last.map(|end| convert(Some(end), "last")).transpose()?,
             restarts: container.restarts,
             ready: container.ready,
+            image_digest: container.image_digest,
         })
     }
 }

@@ -198,6 +198,7 @@ fn container(name: &str, state: ContainerState) -> ContainerMirror {
         last: Some(end()),
         restarts: 2,
         ready: Some(false),
+        image_digest: None,
     }
 }
 

@@ -2,8 +2,8 @@
 
 use muster_model::{
     Assignment, Attempt, AttemptOutcome, AttemptReport, AttemptState, Epoch, Finish, FinishReason,
-    GrantPolicy, HeldAttempt, Job, JobPhase, Key, PodClaim, PodCounts, ReportedState, Reservation, Silence,
-    SilenceCause, StopReason, TimeMs, Waiting,
+    GrantPolicy, HeldAttempt, ImageDigest, Job, JobPhase, Key, PodClaim, PodCounts, ReportImages,
+    ReportedState, Reservation, SeenImage, Silence, SilenceCause, StopReason, TimeMs, Waiting,
 };
 
 use super::FieldError;
@@ -17,6 +17,9 @@ durable_enums! {
 }
 
 durable_structs! {
+    ImageDigest => ImageDigest { template: template, container: container, digest: digest }
+    SeenImage => SeenImage { job: job required, epoch: epoch, image: image required }
+    ReportImages => ReportImages { member: member, seen: seen }
     Assignment => Assignment {
         member: member,
         claims: claims,
@@ -84,6 +87,7 @@ pub(super) fn job_form(job: &Job, share: &mut impl Share) -> pb::Job {
         missing_outputs: job.missing_outputs.form(),
         checkpoints: job.checkpoints.form(),
         faults: job.faults.form(),
+        images: job.images.0.form(),
         phase: Some(phase),
     }
 }
@@ -115,6 +119,7 @@ pub(super) fn read_job(form: pb::Job, shared: &impl Shared) -> Result<Job, Field
         arrival: value("arrival", form.arrival)?,
         missing_outputs: value("missing_outputs", form.missing_outputs)?,
         checkpoints: value("checkpoints", form.checkpoints)?,
+        images: muster_model::Added(value("images", form.images)?),
         faults: value("faults", form.faults)?,
         index_failures: value("index_failures", form.index_failures)?,
         children: value("children", form.children)?,

@@ -30,6 +30,7 @@ durable_structs! {
         images: images,
         workdir: workdir,
         inputs: inputs,
+        provenance: provenance added,
     }
     Inputs => Inputs { data: data }
     ModelAlias => ModelAlias { name: name, versions: versions }

@@ -3,7 +3,7 @@
 use muster_model::{
     AwaitedOutputs, BucketSource, CommitUpload, ExtraFiles, ExtraPart, Gathered, JobFiles, Keep,
     MissingOutputs, OpenUpload, Output, OutputDetails, Outputs, Relay, RemoveTree, ReportUnstored, Tree,
-    TreeCommand, TreePurpose, Unstored,
+    TreeCommand, TreePurpose, TreeSource, Unstored,
 };
 
 use super::FieldError;
@@ -23,7 +23,9 @@ durable_structs! {
         places: places,
         keep: keep_ms,
         expires: expires_ms,
+        source: source,
     }
+    TreeSource => TreeSource { code: code, held: held_ms, cost: cost_micro_usd }
     BucketSource => BucketSource { url: url, secret: secret, place: place, is_object: is_object }
     Relay => Relay { digest: digest, member: member }
     Output => Output {

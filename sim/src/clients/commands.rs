@@ -89,6 +89,7 @@ impl std::fmt::Display for CommandText<'_> {
             Command::SetActive(change) => write!(f, "active {} {}", change.job, change.is_active),
             Command::Idle(command) => write!(f, "idle {}", command.job),
             Command::Notified(progress) => write!(f, "notified {}", progress.notifier),
+            Command::ReportImages(report) => write!(f, "images at {}", report.member),
             Command::JudgeNode(order) => write!(f, "{} {}", order.ruling.word(), order.node),
             Command::Model(command) => write!(f, "change {}", command.model),
             Command::Expire { .. } => f.write_str("expire"),

@@ -128,6 +128,7 @@ names! {
         Command::FenceAttempts { .. } => "fence-attempts",
         Command::Join(_) => "join",
         Command::JudgeNode(_) => "judge-node",
+        Command::ReportImages(_) => "report-images",
         Command::ChangeCapacity(_) => "change-capacity",
         Command::ChangeNodes(_) => "change-nodes",
         Command::SetReady { .. } => "set-ready",

@@ -4,6 +4,7 @@ pub mod budgets;
 pub mod causes;
 pub mod deleted_pods;
 pub mod fenced;
+mod image_id;
 pub mod marks;
 pub mod orphans;
 pub mod owner_job;

@@ -128,7 +128,7 @@ pub(crate) fn seen(pod: &Pod) -> Option<Seen> {
         is_fenced,
         is_loading: helpers.is_loading(),
         fence: sidecar(&status).filter(|_| is_fenced).and_then(fence_end),
-        containers: containers(&status).into_iter().filter(is_theirs).collect(),
+        containers: containers(pod, &status).into_iter().filter(is_theirs).collect(),
         status,
     };
     Some(Seen {
@@ -418,13 +418,13 @@ fn fence_end(sidecar: &KubeStatus) -> Option<FenceEnd> {
     ends.into_iter().find_map(words)
 }
 
-fn containers(status: &PodStatus) -> Vec<ContainerStatus> {
-    let inits = status.init_container_statuses.iter().flatten().map(|status| container(status, true));
-    let mains = status.container_statuses.iter().flatten().map(|status| container(status, false));
+fn containers(pod: &Pod, status: &PodStatus) -> Vec<ContainerStatus> {
+    let inits = status.init_container_statuses.iter().flatten().map(|status| container(pod, status, true));
+    let mains = status.container_statuses.iter().flatten().map(|status| container(pod, status, false));
     inits.chain(mains).collect()
 }
 
-fn container(status: &KubeStatus, init: bool) -> ContainerStatus {
+fn container(pod: &Pod, status: &KubeStatus, init: bool) -> ContainerStatus {
     let terminated =
         |state: Option<&KubeState>| state.and_then(|state| state.terminated.as_ref()).map(container_end);
     let state = status.state.as_ref();
@@ -445,6 +445,7 @@ fn container(status: &KubeStatus, init: bool) -> ContainerStatus {
         },
         last: terminated(status.last_state.as_ref()),
         ready: Some(status.ready),
+        image_digest: super::image_id::of_container(pod, status),
     }
 }
 

@@ -135,6 +135,8 @@ impl<'a> InImages<'a> {
         let image: &Image = &self.pulled.by_container[&plan.name];
         let is_program = pod.view().program().name() == Some(&plan.name);
         plan.argv = argv(image, container, std::mem::take(&mut plan.argv))?;
+        plan.image_digest =
+            [&image.named_digest, &image.digest].into_iter().find(|it| !it.is_empty()).cloned();
         self.add_variables(&mut plan.env, image);
         let shown =
             |folder: Option<PathBuf>| folder.filter(|_| is_program).map(|real| self.layout.shown(&real));

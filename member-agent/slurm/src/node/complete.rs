@@ -62,6 +62,7 @@ impl Setting<'_> {
                 .for_each(|text| self.fill_in(text));
             self.put_muster_on_path(container, &inherited);
             if let Some(image) = self.task.images.get(&container.name) {
+                container.image_digest.clone_from(&image.digest);
                 let prefix = self.runtime_command(image, container, &spec.datasets);
                 for argv in std::iter::once(&mut container.argv).chain(&mut secret.argv) {
                     argv.splice(0..0, prefix.iter().cloned());

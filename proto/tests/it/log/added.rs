@@ -15,6 +15,7 @@ mod kept_files;
 mod lines;
 mod lines_13;
 mod outputs;
+mod provenance;
 mod quotas;
 mod transfers;
 

@@ -153,3 +153,9 @@ pub fn judge_node() -> Command {
         principal: Principal::new("ada"),
     }))
 }
+
+pub fn report_images() -> Command {
+    let image = ImageDigest { template: 1, container: "main".into(), digest: ContentDigest([2; 32]) };
+    let seen = SeenImage { job: Key::job("team-a", "train"), epoch: Epoch(7), image };
+    Command::ReportImages(ReportImages { member: MemberName::new("lab"), seen: vec![seen] })
+}

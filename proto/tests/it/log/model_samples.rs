@@ -44,6 +44,7 @@ fn content() -> ModelContent {
             version: "v1".into(),
             digest: ContentDigest([3; 32]),
         }],
+        provenance: Added(None),
     };
     ModelContent {
         digest: ContentDigest([1; 32]),

@@ -13,6 +13,7 @@ pub fn command_name(command: &Command) -> &'static str {
         Command::FenceAttempts { .. } => "fence-attempts",
         Command::Join(_) => "join",
         Command::JudgeNode(_) => "judge-node",
+        Command::ReportImages(_) => "report-images",
         Command::ChangeCapacity(_) => "change-capacity",
         Command::ChangeNodes(_) => "change-nodes",
         Command::SetReady { .. } => "set-ready",

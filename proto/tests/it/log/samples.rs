@@ -9,8 +9,8 @@ use muster_proto::log::Header;
 use super::attempt_samples::{closed, closed_job, reports, waiting_job, waits};
 use super::chaos_samples;
 use super::cluster_samples::{
-    awaited, cluster, cluster_spec, drift_commands, drifting, shapes, troubled, troubled_commands,
-    without_data,
+    awaited, cluster, cluster_spec, drift_commands, drifting, judge_node, report_images, shapes, troubled,
+    troubled_commands, without_data,
 };
 use super::job_samples::{external_job, job_of_jobs, job_spec, ruled_job};
 use super::names::{command_name, spec_name, status_name};
@@ -77,7 +77,7 @@ fn adopt() -> Adopt {
 
 /// All commands, by the name of their golden file.
 pub fn entries() -> Vec<(String, Entry)> {
-    let single = vec![super::model_samples::command(), super::cluster_samples::judge_node()];
+    let single = vec![super::model_samples::command(), judge_node(), report_images()];
     let all = commands().into_iter().chain(burst_samples::commands()).chain(chaos_samples::commands());
     let all = all.chain(gpu_use_samples::commands()).chain(single).chain(quota_samples::commands());
     let mut all: Vec<_> = all.map(|c| (command_name(&c).to_owned(), c)).collect();

@@ -42,5 +42,6 @@ pub fn status() -> Status {
         places: places(),
         keep: DurationMs(3),
         expires: at(4),
+        source: Added::default(),
     }))
 }

@@ -80,6 +80,8 @@ pub struct Lineage {
     pub workdir: Option<ContentDigest>,
     /// The datasets and models that the attempt read.
     pub inputs: Vec<DataUse>,
+    /// The job's provenance at the registration, as JSON. Nothing is decided by it.
+    pub provenance: crate::Added<Option<Arc<str>>>,
 }
 
 /// A movable name of a version.

@@ -30,6 +30,19 @@ pub struct Tree {
     pub keep: DurationMs,
     /// The time of its removal, unless it is in use then.
     pub expires: TimeMs,
+    /// Set for the files of a pod, from [`crate::log::level::PROVENANCE`] on.
+    pub source: crate::Added<TreeSource>,
+}
+
+/// The attempt that wrote a tree, as it was at the tree's commit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct TreeSource {
+    /// The job's working folder, which stays in the store for as long as this tree does.
+    pub code: Option<ContentDigest>,
+    /// The time since the attempt's grant; 0 if the attempt was over.
+    pub held: DurationMs,
+    /// The attempt's cost in that time.
+    pub cost: crate::MicroUsd,
 }
 
 /// The content of a tree. Add new variants last: the state digest depends on their order.
@@ -226,6 +239,14 @@ impl TreePurpose {
         match self {
             TreePurpose::Output(output) | TreePurpose::Extra(ExtraFiles { output, .. }) => Some(output),
             _ => None,
+        }
+    }
+
+    /// Whether the files are results of a job, which never give way to other uploads.
+    pub fn is_result(&self) -> bool {
+        match self {
+            TreePurpose::Checkpoint(checkpoint) => checkpoint.final_place.is_set(),
+            other => other.pod().is_some() && !other.is_optional(),
         }
     }
 

@@ -59,6 +59,8 @@ pub struct Job {
     pub checkpoints: Option<Arc<crate::CheckpointRecord>>,
     /// Its crashes, hardware faults and hangs, once it has had one.
     pub faults: Option<Arc<crate::JobFaults>>,
+    /// The digests of its images that members have reported, oldest first.
+    pub images: Added<Vec<crate::ImageDigest>>,
 }
 
 /// Skips empty newer fields, so that state digests of older versions stay valid.
@@ -85,6 +87,7 @@ impl Hash for Job {
             missing_outputs,
             checkpoints,
             faults,
+            images,
         } = self;
         (spec, phase, attempt, start_time, pods, completed_indexes, index_failures, children).hash(state);
         (attempts, queued_at, suspension_changed).hash(state);
@@ -110,6 +113,7 @@ impl Hash for Job {
         if let Some(faults) = faults {
             faults.hash(state);
         }
+        images.hash(state);
     }
 }
 
@@ -138,6 +142,7 @@ impl Job {
             missing_outputs: Vec::new(),
             checkpoints: None,
             faults: None,
+            images: Added::default(),
         };
         job.complete_if_empty(now);
         job

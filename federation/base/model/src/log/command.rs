@@ -157,6 +157,8 @@ pub enum Command {
     Notified(Box<crate::Notified>),
     /// Quarantine or release a Node.
     JudgeNode(Box<crate::JudgeNode>),
+    /// Record the digests of the images that a member's pods run.
+    ReportImages(crate::ReportImages),
     /// Apply a user's command, unless its authorization is out of date.
     Authorized {
         /// The basis of the permission.

@@ -10,6 +10,7 @@ use muster_proto::federation::{
 };
 use tonic::Streaming;
 
+use super::images::ImageRecorder;
 use crate::clock::{monotonic, now};
 use crate::hub::Hub;
 use crate::identity::peer::MemberCertificate;
@@ -42,6 +43,7 @@ pub(super) struct Session {
     pub(super) mirrors: Arc<Mirrors>,
     pub(super) streams: Streams,
     pub(super) arrivals: Arrivals,
+    pub(super) images: ImageRecorder,
 }
 
 impl Session {
@@ -121,7 +123,10 @@ impl Session {
                 };
                 self.leader.message(session, message, place).await;
             }
-            MemberMessage::Pods(updates) => self.show(updates),
+            MemberMessage::Pods(updates) => {
+                self.images.take(&updates).await;
+                self.show(updates);
+            }
             MemberMessage::Chunk(chunk) => self.streams.deliver(chunk).await,
             MemberMessage::Note(note) => self.note(note).await,
             MemberMessage::Use(report) => {

@@ -10,6 +10,7 @@
 
 mod boot;
 mod files;
+mod images;
 mod inbound;
 mod outbound;
 mod pod_requests;

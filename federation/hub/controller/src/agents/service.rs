@@ -342,6 +342,7 @@ impl pb::federation_server::Federation for AgentService {
             }
             let span = tracing::info_span!("session", member = %member.name, number = tracing::field::Empty);
             let session = Session {
+                images: super::images::ImageRecorder::start(&self.hub, &member.name),
                 member,
                 outbox,
                 hub: self.hub.clone(),

@@ -62,8 +62,15 @@ impl Contents {
         format!("{}/{}", plural.strip_suffix('s').unwrap_or(plural), whole.name)
     }
 
-    /// Names a job, a dataset or a transfer, or the version of a model that a Dataset stands for.
+    /// Names a job, its results, a dataset or a transfer, or the version of a model that a Dataset stands for.
     pub fn name_of_user(user: &Object) -> String {
+        let writer = user.tree().and_then(|tree| match &tree.purpose {
+            TreePurpose::Checkpoint(checkpoint) => Some(&checkpoint.writer.job),
+            other => other.pod().map(|pod| &pod.job),
+        });
+        if let Some(job) = writer {
+            return format!("the results of {}", Contents::name_of(job));
+        }
         match Contents::model_version(user) {
             Some((model, version)) => format!("model/{model}@{version}"),
             None => Contents::name_of(&user.key),

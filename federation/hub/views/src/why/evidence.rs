@@ -238,6 +238,7 @@ mod tests {
             last: None,
             restarts: 0,
             ready: None,
+            image_digest: None,
         }];
         let only_printed = PodMirror { stated_cause: Some(EndCause::Unnamed), ..oom.clone() };
         assert_eq!(failed(&only_printed).unwrap().0, Layer::Program);

@@ -88,7 +88,8 @@ impl Step<'_> {
         if self.state.tree(&folder).is_none_or(|there| matches!(there.purpose, TreePurpose::Relay(_))) {
             let keep = DurationMs::HOUR;
             let expires = self.time.plus(keep);
-            self.store_tree(folder, Tree { purpose: TreePurpose::Folder, keep, expires, ..tree });
+            let source = muster_model::Added::default();
+            self.store_tree(folder, Tree { purpose: TreePurpose::Folder, keep, expires, source, ..tree });
         }
     }
 

@@ -35,6 +35,7 @@ mod plan;
 mod pool_costs;
 mod pool_lessons;
 mod prefetches;
+mod provenance;
 mod queues;
 mod relays;
 mod resource_quotas;
@@ -151,6 +152,7 @@ impl Step<'_> {
             Command::SetActive(change) => self.set_active(change),
             Command::Idle(command) => self.decide_idle(command),
             Command::Notified(progress) => self.advance_notifier(progress),
+            Command::ReportImages(report) => Ok(self.record_images(report)),
             Command::JudgeNode(order) => self.judge_node(order),
             Command::Adopt(adopt) => self.adopt(adopt),
             Command::RaiseFeatureLevel { level } => {

@@ -106,6 +106,9 @@ impl Step<'_> {
     fn check_origin(&self, lineage: &Lineage, tree: &Tree) -> Result<(), Rejection> {
         let run = self.state.load(&Key::run(&lineage.job, lineage.epoch));
         let Some(Status::Run(run)) = run.as_ref().map(|run| &run.status) else {
+            if self.is_of_completed_share(lineage, tree) {
+                return Ok(());
+            }
             return Err(invalid("attempt", "its job was deleted; register the files from a folder"));
         };
         let is_fenced = matches!(run.phase, RunPhase::Fenced | RunPhase::Lost);
@@ -121,6 +124,20 @@ impl Step<'_> {
             _ => return Ok(()),
         };
         Err(invalid("attempt", reason))
+    }
+
+    /// Whether the files are results of a spread job. It keeps only its last Runs, so the pod's own record decides.
+    fn is_of_completed_share(&self, lineage: &Lineage, tree: &Tree) -> bool {
+        if self.state.feature_level < muster_model::level::PROVENANCE {
+            return false;
+        }
+        let Some(object) = self.state.load(&lineage.job) else { return false };
+        let Some(job) = object.job().filter(|job| job.spread.is_some()) else { return false };
+        // A folder was joined from the files of the last successful pod.
+        let Some(pod) = tree.purpose.pod() else { return true };
+        let is_last = self.state.outputs_in_slot(pod).all(|(_, other)| other.order() <= pod.order());
+        let is_completed = pod.slot.parse().is_ok_and(|index| job.completed().contains(index));
+        pod.exit_code == Some(0) && is_last && is_completed
     }
 
     fn move_alias(&mut self, command: &ModelCommand, change: &MoveAlias) -> Result<Answer, Rejection> {
@@ -190,7 +207,9 @@ impl Step<'_> {
                 format!("{number} is in use by the alias {}; move or delete that first", alias.name),
             ));
         }
-        if let Some(job) = self.state.model_users(key, number).next()
+        let dataset = dataset_key(key, number);
+        let run = self.state.run_holding_dataset(&dataset).map(|run| &run.key);
+        if let Some(job) = self.state.model_users(key, number).next().or(run)
             && !mutant!(read_versions_are_deleted)
         {
             return Err(invalid(

@@ -108,6 +108,7 @@ impl Step<'_> {
                 places: Vec::new(),
                 keep,
                 expires: self.time.plus(keep),
+                source: muster_model::Added::default(),
             };
             self.store_tree(key, tree);
         }

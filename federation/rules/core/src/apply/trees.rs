@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use muster_model::{
-    Answer, AuditVerb, CommitUpload, ContentDigest, Document, ExtraFiles, Key, Location, Meta, Object,
+    Added, Answer, AuditVerb, CommitUpload, ContentDigest, Document, ExtraFiles, Key, Location, Meta, Object,
     OpenUpload, Output, Rejection, Relay, Status, Tree, TreeCommand, TreePurpose, Uid, mutant,
 };
 
@@ -35,6 +35,7 @@ impl Step<'_> {
             places: open.places.clone(),
             keep: open.keep.max(Tree::LEASE),
             expires: self.time.plus(Tree::LEASE),
+            source: Added::default(),
         };
         self.check_writer(&open.upload, &lease)?;
         self.check_room(open, lease.charged_bytes())?;
@@ -135,7 +136,8 @@ impl Step<'_> {
         let same_folder = self.state.tree(&key).filter(|tree| tree.purpose == TreePurpose::Folder);
         let keep = same_folder.map_or(lease.keep, |tree| tree.keep.max(lease.keep));
         let expires = self.time.plus(keep);
-        let tree = Tree { root: Some(commit.root), bytes: commit.bytes, keep, expires, ..lease };
+        let source = Added(self.source_of(&lease.purpose).unwrap_or_default());
+        let tree = Tree { root: Some(commit.root), bytes: commit.bytes, keep, expires, source, ..lease };
         if let TreePurpose::Checkpoint(checkpoint) = &tree.purpose {
             self.accept_checkpoint(&key, &tree, checkpoint);
         }
@@ -151,7 +153,10 @@ impl Step<'_> {
     fn remove_tree(&mut self, key: &Key) -> Result<Answer, Rejection> {
         self.state.tree(key).ok_or_else(|| Rejection::NotFound(key.clone()))?;
         if self.state.is_tree_used(key) {
-            return Err(Rejection::Forbidden(key.clone(), "a job or a dataset uses these files"));
+            return Err(Rejection::Forbidden(
+                key.clone(),
+                "a job, a result, a dataset or a pipeline uses these files",
+            ));
         }
         Ok(self.remove(key).map_or(Answer::Done, Answer::Removed))
     }
@@ -159,7 +164,8 @@ impl Step<'_> {
     /// Removes an expired upload or tree, or extends a tree that is in use.
     pub(super) fn expire_tree(&mut self, key: &Key) {
         self.drop_unread_inputs(key);
-        if self.state.is_tree_used(key) && !mutant!(used_trees_expire) {
+        let is_needed = self.state.is_tree_used(key) || self.state.made_from(key).next().is_some();
+        if is_needed && !mutant!(used_trees_expire) {
             self.renew_tree(key);
         } else {
             self.remove(key);

@@ -34,7 +34,7 @@ impl State {
         self.users_of_tree(key).next().is_some()
     }
 
-    /// Returns the jobs, datasets and transfers that keep this tree in the store.
+    /// Returns the jobs, datasets, transfers and results that keep this tree in the store.
     pub fn users_of_tree<'a>(&'a self, key: &'a Key) -> impl Iterator<Item = &'a Object> {
         let tree = self.tree(key).filter(|tree| !tree.is_upload());
         let digest = tree.and_then(|tree| match &tree.purpose {
@@ -50,6 +50,8 @@ impl State {
             .filter(move |user| !is_relay || user.key.is(kinds::TRANSFER))
             .chain(self.user_of_checkpoint(key))
             .chain(self.waiters_for_tree(key))
+            .chain(self.runs_holding_tree(key))
+            .chain(self.results_of_code(key))
     }
 
     /// Returns the stored outputs of all jobs that have had this key.

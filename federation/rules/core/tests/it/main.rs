@@ -23,6 +23,7 @@ mod notifiers;
 mod outputs;
 mod owners;
 mod policies;
+mod provenance;
 mod relays;
 mod resource_quotas;
 mod restores;

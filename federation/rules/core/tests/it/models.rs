@@ -7,7 +7,7 @@ use muster_model::*;
 use crate::trees::{assert_refused, commit, open, output, pass};
 use crate::world::*;
 
-fn command(step: ModelStep) -> Command {
+pub fn command(step: ModelStep) -> Command {
     Command::Model(Box::new(ModelCommand {
         model: Key::model("default", "iris"),
         principal: Principal::new("ada"),
@@ -15,7 +15,7 @@ fn command(step: ModelStep) -> Command {
     }))
 }
 
-fn register(tree: &Key, digest: ContentDigest, lineage: Option<Lineage>) -> Command {
+pub fn register(tree: &Key, digest: ContentDigest, lineage: Option<Lineage>) -> Command {
     let content = ModelContent {
         digest,
         size_bytes: 1,
@@ -80,7 +80,16 @@ fn store_outputs(world: &mut World, byte: u8) -> Command {
     register(
         &tree,
         digest,
-        Some(Lineage { job, epoch, member, user: None, images: vec![], workdir: None, inputs: vec![] }),
+        Some(Lineage {
+            job,
+            epoch,
+            member,
+            user: None,
+            images: vec![],
+            workdir: None,
+            inputs: vec![],
+            provenance: Added(None),
+        }),
     )
 }
 

@@ -47,8 +47,15 @@ fn fleet(lines: &str) -> World {
 
 fn store(world: &mut World, namespace: &str, purpose: TreePurpose) {
     let places = vec![place("aws/eu-west-1")];
-    let tree =
-        Tree { purpose, root: Some(DIGEST), bytes: SIZE, places, keep: DurationMs::HOUR, expires: NOW };
+    let tree = Tree {
+        purpose,
+        root: Some(DIGEST),
+        bytes: SIZE,
+        places,
+        keep: DurationMs::HOUR,
+        expires: NOW,
+        source: muster_model::Added::default(),
+    };
     world.put(Key::tree(namespace, DIGEST), Status::Tree(Arc::new(tree)), false);
 }
 

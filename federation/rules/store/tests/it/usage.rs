@@ -54,6 +54,7 @@ fn tree(stored: Stored, position: u8) -> Object {
         places: Vec::new(),
         keep: DurationMs::HOUR,
         expires: TimeMs(DurationMs::HOUR.0 + u64::from(position)),
+        source: muster_model::Added::default(),
     };
     let meta = Meta::new(Uid(position.into()), TimeMs(0));
     let key = Key::new(kinds::TREE, namespace, letters);

@@ -44,6 +44,7 @@ pub fn command() -> Of<Command> {
         capacity_change().prop_map(Command::ChangeCapacity),
         nodes_change().prop_map(Command::ChangeNodes),
         (member(), any::<bool>()).prop_map(|(member, ready)| Command::SetReady { member, ready }),
+        super::trees::report_images().prop_map(Command::ReportImages),
         (member(), any::<Option<i64>>()).prop_map(|(member, ppm)| Command::SetClockDrift { member, ppm }),
         (0..=muster_proto::log::FEATURE_LEVEL).prop_map(|level| Command::RaiseFeatureLevel { level }),
         (member(), principal()).prop_map(|(member, principal)| Command::Revoke { member, principal }),

@@ -25,6 +25,7 @@ fn content() -> Of<ModelContent> {
         images: vec(text(), 0..3),
         workdir: option::of(digest()),
         inputs: vec(data_use(), 0..3),
+        provenance: option::of(text()).prop_map(Added),
     });
     let metric = each!(ModelMetric { name: text(), value: text() });
     each!(ModelContent {

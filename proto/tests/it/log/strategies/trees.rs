@@ -64,7 +64,22 @@ pub fn tree() -> Of<Tree> {
         places: vec(location(), 0..3),
         keep: duration(),
         expires: time(),
+        source: each!(TreeSource {
+            code: option::of(digest()),
+            held: duration(),
+            cost: any::<i64>().prop_map(MicroUsd)
+        })
+        .prop_map(Added),
     })
+}
+
+pub fn image_digest() -> Of<ImageDigest> {
+    each!(ImageDigest { template: any::<u32>(), container: text(), digest: digest() })
+}
+
+pub fn report_images() -> Of<ReportImages> {
+    let seen = each!(SeenImage { job: key(), epoch: epoch(), image: image_digest() });
+    each!(ReportImages { member: member(), seen: vec(seen, 0..3) })
 }
 
 fn unstored() -> Of<Unstored> {

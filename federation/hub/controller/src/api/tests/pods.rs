@@ -135,6 +135,7 @@ async fn a_pod_asks_for_what_it_does_on_its_cluster() {
         last: None,
         restarts: 0,
         ready: Some(!init),
+        image_digest: None,
     };
     let containers = vec![container("side", true), container(name.as_str().unwrap(), false)];
     let created = Some(TimeMs(1_795_255_205_000));
