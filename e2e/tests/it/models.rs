@@ -37,7 +37,7 @@ says iris@1 muster model register iris --from job/train
 says iris@1 muster model register iris --from job/train
 muster outputs job/train --remove
 kubectl delete job train
-for fact in job/train loss=0.25 trainer:7 'flowers v1' 'User.*ada' 'folder.*sha256:'; do says "$fact" muster model lineage iris@1; done
+for fact in job/train loss=0.25 trainer:7 'flowers v1' 'User.*ada' 'Code.*sha256:'; do says "$fact" muster model lineage iris@1; done
 says iris@2 register two
 
 refused 'cannot promote' muster model promote iris 1 --alias production

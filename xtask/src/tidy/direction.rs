@@ -41,6 +41,7 @@ pub const ARROWS: [Arrow; 46] = [
     Arrow {
         from: "muster-reconcile",
         to: &[
+            "muster-api",
             "muster-model",
             "muster-core",
             "muster-kubeapi",
@@ -71,6 +72,7 @@ pub const ARROWS: [Arrow; 46] = [
     Arrow {
         from: "muster-views",
         to: &[
+            "muster-tracking",
             "muster-reconcile",
             "muster-pipeline",
             "muster-model",

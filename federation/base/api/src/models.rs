@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::provenance::Provenance;
 use crate::words::AliasAction;
 
 /// The models that the user may list.
@@ -93,6 +94,8 @@ pub struct ModelLineage {
     pub workdir: Option<String>,
     /// The datasets that the attempt read. A model's version is named `MODEL.vNUMBER`.
     pub datasets: Vec<LineageDataset>,
+    /// The same as for a job. Null for a version that an older hub has registered.
+    pub provenance: Option<Provenance>,
 }
 
 /// A dataset as an attempt read it.

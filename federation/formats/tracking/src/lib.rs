@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!  bytes of event files and metrics.jsonl --ScalarFile--> Curves --select--> thinned series
+//!  Curves and metrics.json of a stored tree --> Extract, with its Finals <--> bytes that the hub keeps
 //!  an MLflow server <--mlflow::Server-- agents, which resume runs; the client, which copies models
 //! ```
 //!
@@ -9,6 +10,8 @@
 
 mod curves;
 mod events;
+mod extract;
+mod finals;
 mod lines;
 pub mod mlflow;
 mod scalar_file;
@@ -17,4 +20,6 @@ mod tests;
 mod thinned;
 
 pub use curves::Curves;
+pub use extract::Extract;
+pub use finals::{Finals, Metric};
 pub use scalar_file::ScalarFile;

@@ -14,17 +14,27 @@ const PREFIX_CHARS_MAX: usize = 400;
 
 /// Returns `None` for a line that is no object. A line without a step gets its number.
 pub(crate) fn scalars(line: &[u8], number: i64) -> Option<Vec<Scalar>> {
-    let text = String::from_utf8_lossy(line);
-    let text = text.trim_start_matches('\u{feff}').trim();
-    if text.is_empty() {
-        return Some(Vec::new());
-    }
-    let mut fields: Map<String, Value> =
-        serde_json::from_str(text).or_else(|_| serde_json::from_str(&quoted(text))).ok()?;
+    let mut fields = object(line)?;
     let step = take_step(&mut fields).unwrap_or(number);
     let mut found = Vec::new();
     collect(fields, "", step, &mut found);
     Some(found)
+}
+
+/// Returns all numbers of a JSON object that has no step.
+pub(crate) fn numbers(text: &[u8]) -> Option<Vec<Scalar>> {
+    let mut found = Vec::new();
+    collect(object(text)?, "", 0, &mut found);
+    Some(found)
+}
+
+fn object(bytes: &[u8]) -> Option<Map<String, Value>> {
+    let text = String::from_utf8_lossy(bytes);
+    let text = text.trim_start_matches('\u{feff}').trim();
+    if text.is_empty() {
+        return Some(Map::new());
+    }
+    serde_json::from_str(text).or_else(|_| serde_json::from_str(&quoted(text))).ok()
 }
 
 fn take_step(fields: &mut Map<String, Value>) -> Option<i64> {

@@ -31,11 +31,11 @@ pub enum Place {
 }
 
 /// An answer that is being put together.
-#[derive(Default)]
 pub struct Page {
     answer: JobCurves,
     tags: BTreeSet<(bool, usize, String)>,
     points: usize,
+    points_max: usize,
 }
 
 /// Returns the pods of a job in the order of the answer.
@@ -133,6 +133,16 @@ fn stored(state: &State, job: &Key, uid: Uid) -> Vec<Origin> {
 }
 
 impl Page {
+    /// Begins the page of one among so many jobs, which share the room of an answer.
+    pub fn one_of(jobs: usize) -> Page {
+        Page {
+            answer: JobCurves::default(),
+            tags: BTreeSet::new(),
+            points: 0,
+            points_max: POINTS_MAX / jobs.max(1),
+        }
+    }
+
     /// Adds a pod, or the reason why its files cannot be read.
     pub fn add(&mut self, pod: PodCurves, read: Result<Selection, String>) {
         self.answer.unread += u64::from(read.is_err());
@@ -154,7 +164,7 @@ impl Page {
     }
 
     pub fn is_full(&self) -> bool {
-        self.answer.pods.len() >= PODS_MAX || self.points >= POINTS_MAX
+        self.answer.pods.len() >= PODS_MAX || self.points >= self.points_max
     }
 
     /// Ends a page that begins at `offset`, of a job with so many pods.

@@ -4,12 +4,14 @@ use muster_admission::TEMPLATE_MODELS;
 use muster_api::models as api;
 use muster_api::words::AliasAction;
 use muster_core::State;
+use muster_kubeapi::access::Visibility;
 use muster_kubeapi::kinds::{annotation, model_uses, render};
 use muster_model::{
     AliasMove, DataUse, Key, Lineage, Model, ModelAlias, ModelUse, ModelVersion, annotation, kinds,
 };
 
 use crate::names;
+use crate::provenance::{self, Stock};
 
 const USERS_MAX: usize = 20;
 const CRON_JOB_MODELS: &str = "/spec/jobTemplate/metadata/annotations/muster.sh~1models";
@@ -26,14 +28,17 @@ pub fn summary(key: &Key, model: &Model) -> api::ModelSummary {
     }
 }
 
-pub fn detail(state: &State, key: &Key, model: &Model) -> api::ModelDetail {
+/// `jobs` are those that the user may read.
+pub fn detail(state: &State, key: &Key, model: &Model, jobs: &Visibility) -> api::ModelDetail {
     let owners = template_users(state, key);
+    let stock = Stock::new(state, &key.namespace);
     let mut versions = Vec::new();
     for stored in &model.versions {
         let owners = owners.iter().filter(|(number, _)| *number == stored.number).map(|(_, owner)| owner);
-        let jobs = state.model_users(key, stored.number).filter(|job| !job.is(kinds::SHARE));
-        let used_by = owners.chain(jobs).take(USERS_MAX).map(reference).collect();
-        versions.push(version(key, model, stored, used_by));
+        let readers = state.model_users(key, stored.number).filter(|job| !job.is(kinds::SHARE));
+        let used_by = owners.chain(readers).take(USERS_MAX).map(reference).collect();
+        let lineage = stored.content.lineage.as_ref().map(|made| lineage(made, &stock, jobs));
+        versions.push(api::ModelVersion { lineage, ..version(key, model, stored, used_by) });
     }
     api::ModelDetail {
         namespace: key.namespace.to_string(),
@@ -90,13 +95,13 @@ fn version(key: &Key, model: &Model, version: &ModelVersion, used_by: Vec<String
             .collect(),
         registered: version.at.to_string(),
         registered_by: version.by.to_string(),
-        lineage: content.lineage.as_ref().map(lineage),
+        lineage: None,
         pipeline_run: content.pipeline_run.as_ref().map(ToString::to_string),
         used_by,
     }
 }
 
-fn lineage(lineage: &Lineage) -> api::ModelLineage {
+fn lineage(lineage: &Lineage, stock: &Stock<'_>, jobs: &Visibility) -> api::ModelLineage {
     let dataset = |data: &DataUse| api::LineageDataset {
         name: data.dataset.to_string(),
         version: data.version.to_string(),
@@ -111,6 +116,7 @@ fn lineage(lineage: &Lineage) -> api::ModelLineage {
         images: lineage.images.iter().map(ToString::to_string).collect(),
         workdir: lineage.workdir.map(|digest| digest.to_string()),
         datasets: lineage.inputs.iter().map(dataset).collect(),
+        provenance: provenance::of_version(lineage, stock, jobs),
     }
 }
 

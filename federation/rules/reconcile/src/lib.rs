@@ -22,7 +22,9 @@ pub mod fetches;
 mod groups;
 mod health_checks;
 mod inference;
+pub mod lineage;
 mod pipelines;
+pub mod provenance;
 mod reconciler;
 mod writes;
 

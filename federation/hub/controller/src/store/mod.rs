@@ -25,7 +25,6 @@ mod unreadable;
 mod upkeep;
 mod uploads;
 
-pub use curves::StoredCurves;
 pub use fetch::removal_of;
 pub use handle::{Store, status_of};
 pub use own_trees::is_temporary;

@@ -13,6 +13,7 @@ use muster_store::{Listing, Needs, OpenUpload, Sweeper, roots, trees};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use super::curves::keep_reading;
 use super::fetch::keep_fetching;
 use super::hand_over::hand_over_when_full;
 use super::handle::Store;
@@ -50,7 +51,8 @@ pub fn start(
     cancel: &CancellationToken,
 ) -> anyhow::Result<Arc<Uploads>> {
     let store = Store::open(config, hub.clone(), vault.clone())?;
-    let uploads = Arc::new(Uploads::new(Arc::new(store)));
+    let uploads = Arc::new(Uploads::new(Arc::new(store), &config.data_dir));
+    tokio::spawn(cancel.clone().run_until_cancelled_owned(keep_reading(Arc::clone(&uploads.curves))));
     tokio::spawn(cancel.clone().run_until_cancelled_owned(maintain(Arc::clone(&uploads))));
     if uploads.store.bucket.is_none() {
         let store = Arc::clone(&uploads.store);

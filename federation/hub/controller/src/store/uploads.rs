@@ -16,6 +16,7 @@ use muster_model::{Key, Tree, TreePurpose, mutant};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
+use super::curves::StoredCurves;
 use super::handle::{Source, Store, gone, read_or_discard, status_of, verified, wrong_size};
 use super::replicas::OwnCopy;
 use super::room::{Room, sizes_of};
@@ -39,6 +40,7 @@ type Check = Shared<BoxFuture<'static, Result<u64, Status>>>;
 pub struct Uploads {
     pub store: Arc<Store>,
     pub room: Room,
+    pub curves: Arc<StoredCurves>,
     open: Mutex<BTreeMap<Key, Upload>>,
     manifests: Semaphore,
     puts: Turns,
@@ -53,10 +55,18 @@ struct Upload {
 }
 
 impl Uploads {
-    pub fn new(store: Arc<Store>) -> Uploads {
+    pub fn new(store: Arc<Store>, data_dir: &std::path::Path) -> Uploads {
         let manifests = Semaphore::new(MANIFESTS_MAX);
         let room = Room::new(Arc::clone(&store));
-        Uploads { store, room, open: Mutex::default(), manifests, puts: Turns::new(STORING_BYTES_MAX) }
+        let curves = Arc::new(StoredCurves::new(Arc::clone(&store), data_dir));
+        Uploads {
+            store,
+            room,
+            curves,
+            open: Mutex::default(),
+            manifests,
+            puts: Turns::new(STORING_BYTES_MAX),
+        }
     }
 
     /// Forgets the uploads that have ended.

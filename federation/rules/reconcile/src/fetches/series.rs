@@ -13,7 +13,6 @@ use muster_model::{
     ModelCommand, ModelContent, ModelMetric, ModelStep, Object, Principal, RegisterModel, RemoveTree, TimeMs,
     Tree, TreeCommand, TreePurpose, annotation, kinds, mutant,
 };
-use muster_pod::Template;
 use serde_json::{Value, json};
 
 use super::{gpus, has_member_beside, jobs_named, trees_of, version};
@@ -270,15 +269,12 @@ impl<'a> Series<'a> {
             _ => None,
         });
         let writer = writers.max_by_key(|writer| writer.epoch)?;
-        let image = Template::new(&self.manifest["spec"]["template"]).program().image();
-        Some(Lineage {
-            job: self.job.key.clone(),
+        let maker = crate::lineage::Maker {
             epoch: writer.epoch,
-            member: writer.member.clone(),
-            user: self.job.meta.creator.0.clone(),
-            images: Vec::from_iter(image.map(Into::into)),
-            workdir: None,
+            member: &writer.member,
+            index: None,
             inputs: Vec::new(),
-        })
+        };
+        crate::lineage::of(self.state, &self.job, maker)
     }
 }

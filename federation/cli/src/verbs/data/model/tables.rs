@@ -1,8 +1,9 @@
 //! The tables of `muster model`.
 
 use indicatif::HumanBytes;
-use muster_api::models::{AliasMove, ModelSummary, ModelVersion};
+use muster_api::models::{AliasMove, ModelLineage, ModelSummary, ModelVersion};
 
+use crate::verbs::follow::provenance;
 use crate::verbs::print::grid::{grid, pairs};
 use crate::verbs::print::screen::harmless;
 
@@ -68,18 +69,23 @@ pub fn lineage(name: &str, version: &ModelVersion) -> String {
     ];
     lines.extend(version.pipeline_run.as_ref().map(|run| ("Pipeline run", format!("pipelinerun/{run}"))));
     if let Some(lineage) = &version.lineage {
-        let datasets =
-            lineage.datasets.iter().map(|data| format!("{} {} ({})", data.name, data.version, data.digest));
-        lines.extend([
-            ("Attempt", format!("run/{} on {}", lineage.run, lineage.cluster)),
-            ("User", cell(&lineage.user)),
-            ("Images", cell(&lineage.images)),
-            ("Working folder", cell(&lineage.workdir)),
-            ("Datasets", cell(datasets)),
-        ]);
+        lines.push(("Attempt", format!("run/{} on {}", lineage.run, lineage.cluster)));
+        lines.push(("User", cell(&lineage.user)));
+        lines.extend(lineage.provenance.as_ref().map_or_else(|| older_rows(lineage), provenance::rows));
     }
     lines.push(("Used by", cell(&version.used_by)));
     pairs(&lines)
+}
+
+/// Describes a version that an older hub has registered.
+fn older_rows(lineage: &ModelLineage) -> Vec<(&'static str, String)> {
+    let datasets =
+        lineage.datasets.iter().map(|data| format!("{} {} ({})", data.name, data.version, data.digest));
+    vec![
+        ("Images", cell(&lineage.images)),
+        ("Working folder", cell(&lineage.workdir)),
+        ("Datasets", cell(datasets)),
+    ]
 }
 
 fn source(version: &ModelVersion) -> String {

@@ -95,7 +95,6 @@ pub struct Api {
     pub node_polls: NodePolls,
     /// Recent results that the viewers of the console share.
     pub scans: Scans,
-    pub curves: Arc<crate::store::StoredCurves>,
     pub generated_names: GeneratedNames,
     /// The gateways' last reports.
     pub traffic: Mutex<TrafficBoard>,
@@ -178,7 +177,6 @@ impl Api {
             registry,
             node_polls: NodePolls::default(),
             scans: Scans::default(),
-            curves: Arc::default(),
             generated_names: GeneratedNames::default(),
             traffic: Mutex::default(),
             forecasts: Arc::default(),

@@ -31,6 +31,7 @@ pub mod queues;
 pub mod replica_set;
 mod replica_warnings;
 pub mod replicas;
+mod runs;
 pub mod sealing;
 pub mod service_routes;
 mod supplies;

@@ -71,12 +71,16 @@ pub async fn answer(call: &Call, verb: ModelVerb, body: &[u8]) -> Answered {
             let state = call.newest().await?;
             let model = state.model(&key.namespace, &key.name);
             let model = model.ok_or_else(|| refusal::of_apply(&Rejection::NotFound(key.clone())))?;
-            respond::answer(&routes::MODEL, &views::detail(&state, &key, model))
+            respond::answer(&routes::MODEL, &views::detail(&state, &key, model, &readable_jobs(call)))
         }
         ModelVerb::Register(key) => register(call, &key, &parsed(body)?).await,
         ModelVerb::MoveAlias(key, alias) => move_alias(call, &key, &alias, &parsed(body)?).await,
         ModelVerb::Delete(key, version) => delete(call, &key, version.as_deref()).await,
     }
+}
+
+fn readable_jobs(call: &Call) -> muster_kubeapi::access::Visibility {
+    authz::grants(call).visibility("get")
 }
 
 async fn list(call: &Call) -> Answered {
@@ -94,7 +98,7 @@ async fn register(call: &Call, key: &Key, request: &RegisterRequest) -> Answered
         authz::require(call, &outputs::right(&key.namespace))?;
     }
     let model = Box::pin(versions::register(call, key, request)).await?;
-    let newest = views::detail(&call.api.hub.stale(), key, &model).versions.pop();
+    let newest = views::detail(&call.api.hub.stale(), key, &model, &readable_jobs(call)).versions.pop();
     respond::answer(
         &routes::REGISTER_MODEL,
         &newest.ok_or_else(|| Status::internal("no version was stored"))?,
@@ -113,7 +117,10 @@ async fn move_alias(call: &Call, key: &Key, alias: &str, request: &AliasRequest)
         is_rollback: request.rollback,
     };
     let model = versions::change(call, key, ModelStep::Move(change)).await?;
-    respond::answer(&routes::MOVE_ALIAS, &views::detail(&call.api.hub.stale(), key, &model))
+    respond::answer(
+        &routes::MOVE_ALIAS,
+        &views::detail(&call.api.hub.stale(), key, &model, &readable_jobs(call)),
+    )
 }
 
 async fn delete(call: &Call, key: &Key, version: Option<&str>) -> Answered {

@@ -46,6 +46,7 @@ pub fn of(verb: &Verb) -> Need {
         },
         Verb::StoreUse(namespace) => usage::right(namespace),
         Verb::Results(verb) => outputs::right(&verb.namespace),
+        Verb::Runs(verb) => return verb.need(),
         Verb::Models(verb) => return super::models::need(verb),
         Verb::Pipelines(verb) => return super::pipelines::need(verb),
         // The body or an id names the namespace, so the handler checks the right.

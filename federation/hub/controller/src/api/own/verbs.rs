@@ -23,6 +23,7 @@ use super::node_health::{self, NodeVerb};
 use super::pipelines::{self, PipelineVerb};
 use super::replica_set::{self, SetVerb};
 use super::replicas::{all_replicas, own_replica};
+use super::runs::RunsVerb;
 use super::{
     audit, backups, burst, datasets, declare_lost, event_history, fleet, gateway_callers, gateways, history,
     kubeflow, member_tasks, plans, queues, sealing, supplies, tokens, upgrades,
@@ -61,6 +62,8 @@ pub enum Verb {
     StoreUse(String),
     /// Outputs, checkpoints and curves.
     Results(ResultsVerb),
+    /// The history of runs, their comparison and their provenance.
+    Runs(RunsVerb),
     /// Record the listing of a team's bucket.
     Import(String),
     /// Bring a dataset to a member.
@@ -236,6 +239,7 @@ fn of_other_modules(method: &Method, rest: &[&str]) -> Option<(Verb, Method)> {
         .or_else(|| as_verb(replica_set::route(rest), Verb::ReplicaSet))
         .or_else(|| as_verb(files::route(method, rest), Verb::Files))
         .or_else(|| as_verb(ResultsVerb::route(rest), Verb::Results))
+        .or_else(|| as_verb(RunsVerb::route(rest), Verb::Runs))
         .or_else(|| as_verb(models::route(method, rest), Verb::Models))
         .or_else(|| as_verb(pipelines::route(rest), Verb::Pipelines))
         .or_else(|| as_verb(chaos::route(method, rest), Verb::Chaos))
@@ -257,6 +261,7 @@ pub async fn answer(call: &Call, verb: Verb, body: Bytes) -> Answered {
         Verb::Why(namespace, name) => plans::why(call, &namespace, &name).await,
         Verb::Files(verb) => Box::pin(files::answer_user(call, &verb, body)).await,
         Verb::StoreUse(namespace) => Box::pin(usage::list(call, &namespace)).await,
+        Verb::Runs(verb) => verb.answer(call).await,
         Verb::Results(verb) => verb.answer(call).await,
         Verb::Import(namespace) => Box::pin(imports::import(call, &namespace, &body)).await,
         Verb::Prefetch(namespace, name) => Box::pin(datasets::prefetch(call, &namespace, &name, &body)).await,

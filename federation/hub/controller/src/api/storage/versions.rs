@@ -14,7 +14,7 @@ use muster_model::{
 };
 
 use super::caller::{Caller, StoreCall};
-use super::lineage::lineage_of;
+use super::lineage::{lineage_of, lineage_of_tree};
 use super::{manifests, results};
 use crate::api::http::call::{Call, check_level};
 use crate::api::http::refusal::{self, invalid};
@@ -138,10 +138,7 @@ fn origin(
         (TreePurpose::Checkpoint(_) | TreePurpose::Extra(_), _) => {
             Err(invalid("tree", "is a part of a job's working folder; name the model's path within that"))
         }
-        (TreePurpose::Output(output), _) => {
-            let lineage = lineage_of(&store.state, &Key::run(&output.job, output.epoch))?;
-            Ok(Some(Lineage { inputs: output.inputs.data.clone(), ..lineage }))
-        }
+        (TreePurpose::Output(output), _) => lineage_of_tree(&store.state, purpose, &output.slot).map(Some),
         (_, Some(run)) => lineage_of(&store.state, &Key::new(kinds::RUN, store.namespace, run)).map(Some),
         (_, None) => Ok(None),
     }
