@@ -63,6 +63,9 @@ pub struct Series {
     pub steps: Vec<i64>,
     /// One for each step; null for NaN and infinity.
     pub values: Vec<Option<f64>>,
+    /// For each step, the mean of the finite values that were thinned together with it. Smooth these, because the
+    /// extremes have another mean. Empty if nothing was thinned, or if an older agent sent the series.
+    pub means: Vec<f64>,
 }
 
 /// A pod's part of [`JobCurves`], as its agent sends it.

@@ -104,6 +104,8 @@ impl Curves {
 
 fn series(name: &Name, thinned: &Thinned) -> Series {
     let points = thinned.points();
+    let is_whole = points.len() as u64 >= thinned.count;
+    let means = points.iter().map(|point| thinned.mean_around(*point));
     Series {
         tag: name.tag.clone(),
         folder: name.folder.clone(),
@@ -111,6 +113,7 @@ fn series(name: &Name, thinned: &Thinned) -> Series {
         last: thinned.last.finite().map(shortest),
         steps: points.iter().map(|point| point.step).collect(),
         values: points.iter().map(|point| point.finite().map(shortest)).collect(),
+        means: if is_whole { Vec::new() } else { means.collect() },
     }
 }
 

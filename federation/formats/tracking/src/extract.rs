@@ -43,6 +43,8 @@ struct Plot {
     steps: Vec<i64>,
     #[prost(double, repeated, tag = "6")]
     values: Vec<f64>,
+    #[prost(double, repeated, tag = "7")]
+    means: Vec<f64>,
 }
 
 impl Extract {
@@ -95,15 +97,15 @@ impl Extract {
 
 impl Plot {
     fn of(series: Series) -> Plot {
-        let Series { tag, folder, count, last, steps, values } = series;
+        let Series { tag, folder, count, last, steps, values, means } = series;
         let values = values.iter().map(|value| value.unwrap_or(f64::NAN)).collect();
-        Plot { tag, folder, count, last, steps, values }
+        Plot { tag, folder, count, last, steps, values, means }
     }
 
     fn series(&self) -> Series {
-        let Plot { tag, folder, count, last, steps, values } = self.clone();
+        let Plot { tag, folder, count, last, steps, values, means } = self.clone();
         let values = values.into_iter().map(|value| value.is_finite().then_some(value)).collect();
-        Series { tag, folder, count, last, steps, values }
+        Series { tag, folder, count, last, steps, values, means }
     }
 }
 

@@ -123,3 +123,12 @@ proptest! {
         prop_assert_eq!(series.last, points.last().map(|it| f64::from(it.1)));
     }
 }
+
+#[test]
+fn spikes_do_not_distort_the_means() {
+    let line = |step: u32| format!("{{\"step\": {step}, \"loss\": {}}}\n", if step % 8 == 3 { 8 } else { 0 });
+    let text = Vec::from_iter((0..4096).map(line)).concat();
+    let series = &read("metrics.jsonl", text.as_bytes(), 4096).series[0];
+    assert_eq!(series.means.len(), series.steps.len());
+    assert!(series.means.iter().all(|mean| (mean - 1.0).abs() < 1e-9), "{:?}", series.means);
+}

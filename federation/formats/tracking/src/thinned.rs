@@ -1,6 +1,7 @@
 //! A series of any length in a fixed number of points.
 //!
-//! Steps fall into buckets, whose width doubles when there are too many. Each bucket keeps its extremes, so no spike is lost.
+//! Steps fall into buckets, whose width doubles when there are too many. Each bucket keeps its extremes, so no spike is lost,
+//! and its mean, for smoothing.
 
 use muster_mutant::mutant;
 
@@ -32,6 +33,10 @@ struct Bucket {
     high: Point,
     /// A step whose value is not finite.
     gap: Option<i64>,
+    /// The number of finite values.
+    count: u64,
+    /// Their mean, or 0.
+    mean: f64,
 }
 
 impl Thinned {
@@ -79,6 +84,13 @@ impl Thinned {
         points
     }
 
+    /// Returns the mean of the bucket that holds a kept point.
+    pub fn mean_around(&self, point: Point) -> f64 {
+        let place = point.step >> self.shift;
+        let at = self.buckets.partition_point(|bucket| (bucket.low.step >> self.shift) < place);
+        self.buckets[at].mean
+    }
+
     pub fn heap_bytes(&self) -> usize {
         self.buckets.capacity() * size_of::<Bucket>()
     }
@@ -93,7 +105,13 @@ impl Point {
 impl Bucket {
     fn of(point: Point) -> Bucket {
         let extreme = Point { value: point.finite().unwrap_or(f64::NAN), ..point };
-        Bucket { low: extreme, high: extreme, gap: extreme.value.is_nan().then_some(point.step) }
+        Bucket {
+            low: extreme,
+            high: extreme,
+            gap: extreme.value.is_nan().then_some(point.step),
+            count: u64::from(point.value.is_finite()),
+            mean: point.finite().unwrap_or(0.0),
+        }
     }
 
     fn merge(&mut self, other: Bucket) {
@@ -105,5 +123,9 @@ impl Bucket {
             self.high = other.high;
         }
         self.gap = self.gap.or(other.gap);
+        self.count += other.count;
+        // A sum of large values could overflow.
+        let share = other.count as f64 / self.count.max(1) as f64;
+        self.mean = (self.mean * (1.0 - share) + other.mean * share).clamp(f64::MIN, f64::MAX);
     }
 }

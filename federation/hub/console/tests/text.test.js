@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { optionsOf } from '../web/lib/differences.js';
 import { duration, money, quantity } from '../web/lib/format.js';
-import { extent, linearAxis, logAxis, smoothed } from '../web/lib/scale.js';
+import { extent, linearAxis, logAxis, smoothed, trend } from '../web/lib/scale.js';
 import { plainLog, ranges, visible } from '../web/lib/text.js';
 import { textCell } from '../web/pages/costs/sheet.js';
 
@@ -53,6 +53,11 @@ test('axes have round ticks, whatever the values', () => {
       assert.ok(ticks.length > 1 && ticks.length < 12 && values.map(place).every(Number.isFinite), `${values}: ${ticks}`);
     }
   }
+});
+
+test('a thinned series is smoothed by its means', () => {
+  const series = { count: 6, values: [9, null, 0], means: [6, 6, 1] };
+  check((weight) => trend(series, weight), [[0, [9, null, 0]], [0.5, [6, null, 2]]]);
 });
 
 test('smoothing starts at the first value, and keeps gaps', () => {

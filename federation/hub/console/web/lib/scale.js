@@ -75,3 +75,13 @@ export function smoothed(values, weight) {
     return sum / weights;
   });
 }
+
+/**
+ * Smooths a series as if it had all its values. A thinned point stands for many, and is their extreme.
+ * @type {(series: { count: number, values: (number | null)[], means?: number[] }, weight: number) => (number | null)[]}
+ */
+export function trend({ count, values, means }, weight) {
+  if (weight === 0 || !means?.length) return smoothed(values, weight);
+  const typical = values.map((value, at) => (value == null ? null : means[at]));
+  return smoothed(typical, weight ** (count / values.length));
+}

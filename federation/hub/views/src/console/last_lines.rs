@@ -4,6 +4,8 @@ const LINES_MAX: usize = 12;
 const LINE_CHARS_MAX: usize = 400;
 /// Parts of the lines in which programs name their errors.
 const ERROR_MARKS: [&str; 6] = ["Error: ", "Exception: ", "error: ", "fatal: ", "panic: ", "panicked at "];
+/// Parts of the reports with which torchrun, accelerate and DeepSpeed follow the error of their program.
+const LAUNCHER_MARKS: [&str; 3] = ["ChildFailedError:", "CalledProcessError: ", "exits with return code"];
 
 pub(super) struct LastLines {
     pub lines: Vec<String>,
@@ -15,12 +17,17 @@ impl LastLines {
         let text = String::from_utf8_lossy(log);
         let mut lines: Vec<String> = text.lines().filter_map(shown).collect();
         let first_kept = lines.len().saturating_sub(LINES_MAX);
-        // torchrun appends a long report that is alike for all errors. In other logs, an early error was survived.
-        let has_report = lines.iter().any(|line| line.ends_with("ChildFailedError:"));
-        let searched = if has_report { &lines[..] } else { &lines[first_kept..] };
-        let error = searched.iter().rfind(|line| ERROR_MARKS.iter().any(|mark| line.contains(mark)));
-        let summary = error.or(lines.last()).map(|line| line.trim().to_owned()).unwrap_or_default();
-        LastLines { lines: lines.split_off(first_kept), summary }
+        // A launcher's long report is alike for all errors. In other logs, an early error was survived.
+        let has_report = lines.iter().any(|line| has_any(line, &LAUNCHER_MARKS));
+        let error =
+            lines.iter().rposition(|line| has_any(line, &ERROR_MARKS) && !has_any(line, &LAUNCHER_MARKS));
+        let error = error.filter(|at| has_report || *at >= first_kept);
+        let named = error.map(|at| &lines[at]).or(lines.last());
+        let summary = named.map(|line| line.trim().to_owned()).unwrap_or_default();
+        if let Some(at) = error.filter(|at| *at < first_kept) {
+            lines.truncate(at + 1);
+        }
+        LastLines { lines: lines.split_off(lines.len().saturating_sub(LINES_MAX)), summary }
     }
 
     /// Leaves out numbers, because times, ranks, sizes and addresses differ between equal failures.
@@ -34,6 +41,10 @@ impl LastLines {
         let stems: Vec<&str> = stems.filter(|stem| !stem.is_empty()).collect();
         format!("{} {}", exit_code.unwrap_or_default(), stems.join(" "))
     }
+}
+
+fn has_any(line: &str, marks: &[&str]) -> bool {
+    marks.iter().any(|mark| line.contains(mark))
 }
 
 /// Returns the last state of a line that a progress bar has rewritten, or `None` for an empty line.
@@ -76,10 +87,12 @@ mod tests {
             ("\x1b[1;31mValueError\x1b(B\x1b[m: bad\n 5%|#  |\n", "ValueError: bad"),
             ("\x1b]0;title\x07see \x1b]8;;file:a\x1b\\here\x1b[", "see here"),
             (report.as_str(), "KeyError: 'x'"),
+            ("KeyError: 'x'\nsubprocess.CalledProcessError: Command 'a' returned 1", "KeyError: 'x'"),
             (survived.as_str(), "Killed"),
         ] {
             assert_eq!(LastLines::of(log.as_bytes()).summary, summary, "{log:?}");
         }
+        assert_eq!(LastLines::of(report.as_bytes()).lines, ["KeyError: 'x'"]);
     }
 
     #[test]

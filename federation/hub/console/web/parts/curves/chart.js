@@ -2,7 +2,7 @@
 
 import { metric, number } from '../../lib/format.js';
 import { html } from '../../lib/html.js';
-import { extent, linearAxis, logAxis, smoothed } from '../../lib/scale.js';
+import { extent, linearAxis, logAxis, trend } from '../../lib/scale.js';
 import { useMemo, useState } from '../../vendor/hooks.js';
 import { lookOf, partsOf, sample, stopsOf } from './lines.js';
 
@@ -30,7 +30,7 @@ function plotOf({ tag, lines, smoothing, isLog }) {
   /** @param {(number | null)[]} values */
   const drawable = (values) => (isLog ? values.map((value) => (value != null && value > 0 ? value : null)) : values);
   /** @type {(part: Line['parts'][0]) => Stroke} */
-  const strokeOf = ({ series: { steps, values } }) => ({ steps, logged: values, raw: drawable(values), smooth: drawable(smoothed(values, smoothing)) });
+  const strokeOf = ({ series }) => ({ steps: series.steps, logged: series.values, raw: drawable(series.values), smooth: drawable(trend(series, smoothing)) });
   const curves = lines.map((line) => ({ line, strokes: partsOf(line, tag).map(strokeOf) }));
   const strokes = curves.flatMap((curve) => curve.strokes);
   const range = extent(strokes.flatMap(({ raw, smooth }) => [raw, smooth]));

@@ -14,14 +14,15 @@ import { html } from '../../lib/html.js';
 const COLOURS = 10;
 
 /**
- * Joins the series of pods that have replaced each other. Folders count only if one pod has a tag in several.
+ * Joins the series of pods that have replaced each other. A resumed program may log into a new folder, so folders count
+ * only if one pod has series of a tag that begin together.
  * @param {{ name: string, curves: JobCurves }[]} jobs The name is empty on a job's own page.
  * @returns {Line[]}
  */
 export function linesOf(jobs) {
   const lines = jobs.flatMap(({ name, curves: { pods } }) => {
-    const hasFolders = pods.some(({ series }) => new Set(series.map(({ tag }) => tag)).size < series.length);
-    const parts = pods.flatMap((pod) => pod.series.map((series) => ({ ...pod, series, folder: hasFolders ? series.folder : '' })));
+    const hasFolders = pods.some(({ series }) => new Set(series.map(({ tag, steps }) => `${steps[0]} ${tag}`)).size < series.length);
+    const parts = pods.flatMap((pod) => pod.series.toSorted((a, b) => a.steps[0] - b.steps[0]).map((series) => ({ ...pod, series, folder: hasFolders ? series.folder : '' })));
     return [...Map.groupBy(parts, ({ line, folder }) => `${line} ${folder}`).values()].map((group) => {
       const { line, label, folder } = group[group.length - 1];
       const run = name && line ? `${name}:${label}` : name || label;

@@ -22,8 +22,8 @@ use crate::api::storage::manifests;
 use crate::store::status_of;
 
 const PODS_MAX: usize = 20;
-const TAIL_BYTES: usize = 16 << 10;
-const TAIL_LINES: u64 = 100;
+const TAIL_BYTES: usize = 32 << 10;
+const TAIL_LINES: u64 = 300;
 /// The time for all logs of one answer.
 const PATIENCE: Duration = Duration::from_secs(4);
 
