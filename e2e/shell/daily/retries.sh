@@ -6,7 +6,7 @@ program='for try in $(seq $fails); do
     if mkdir "$0/$JOB_COMPLETION_INDEX-$try" 2>&-; then echo bad >$MUSTER_OUTPUT/score; exit 3; fi
 done
 until [ $fails != 2 ] || [ -e "$0/go" ]; do sleep 0.1; done
-mkdir out; echo $fails | tee $MUSTER_OUTPUT/score out/score saved/score'
+mkdir out; echo $fails${RANK+ with a rank} | tee $MUSTER_OUTPUT/score out/score saved/score'
 show=(sh -c 'cd $MUSTER_INPUT_SCAN && echo $(grep . */score)')
 all='0/score:1 1/score:0 2/score:2'
 
@@ -26,6 +26,10 @@ wait $!
 prints '^1 0 2 1 0 2 1 0 2$' echo "$(cat all/{0_fails=1,1_fails=0,2_fails=2}/score all/*/out/score all/*/saved/score | xargs)"
 muster outputs again --index 1 --to one
 prints '^1_fails=0$' ls one
+muster model register first --from job/again:0
+muster model get first@1 --to first
+prints '^1$' cat first/score
+refuses 'has no such index' muster model register none --from job/again --index 3
 
 refuses 'name its retry, job/again' muster run --input job/scan -- true
 prints "$all" muster logs -f job/compare-retry-1

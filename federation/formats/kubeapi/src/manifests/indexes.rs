@@ -34,6 +34,14 @@ impl Indexes {
         self.originals.get(index as usize).copied().unwrap_or(index)
     }
 
+    /// Returns the index whose program saw `original`, or `None` if a retry has no such index.
+    pub fn position(&self, original: u32) -> Option<usize> {
+        if self.originals.is_empty() {
+            return Some(original as usize);
+        }
+        self.originals.iter().position(|index| *index == original)
+    }
+
     /// Gives a retry one more index, which stands for one that an earlier Job has completed.
     pub fn add(&mut self, original: u32) -> usize {
         self.originals.push(original);

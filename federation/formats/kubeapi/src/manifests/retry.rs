@@ -45,8 +45,20 @@ pub fn manifest(job: &Value, name: &str) -> Result<Value, String> {
     new["metadata"]["annotations"][annotation::RETRY_OF] = job["metadata"]["name"].clone();
     if has_independent_indexes(job) {
         narrow(&mut new, &unfinished(job)?)?;
+        avoid_ranks(&mut new, job);
     }
     Ok(new)
+}
+
+/// Keeps a single index from becoming a gang of one. It would get `RANK` and `WORLD_SIZE`, and trainers would run differently.
+pub fn avoid_ranks(job: &mut Value, earlier: &Value) {
+    let is_one_index = |job: &Value| {
+        has_independent_indexes(job) && job["spec"]["completions"] == 1 && job["spec"]["parallelism"] == 1
+    };
+    if is_one_index(job) && !is_one_index(earlier) {
+        // Only Jobs with equal counts have ranks, and no Job runs more pods than its completions.
+        job["spec"]["parallelism"] = json!(2);
+    }
 }
 
 /// Returns a stored Job as a manifest with another name.

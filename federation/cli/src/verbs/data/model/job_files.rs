@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use muster_api::models::RegisterRequest;
-use muster_kubeapi::manifests::indexes::Indexes;
 use muster_model::result_path;
 
 use crate::client::Api;
@@ -13,6 +12,7 @@ use crate::verbs::data::output_list::index_of;
 use crate::verbs::follow::ranking::Ranking;
 use crate::verbs::follow::tracked_job::{check_outputs, outcome};
 use crate::verbs::input::pick::JobName;
+use crate::verbs::input::run_name::RunName;
 use crate::verbs::jobs::run::metrics;
 use crate::verbs::jobs::run::outputs::{Outputs, read_job};
 use crate::verbs::print::screen::{harmless, warn};
@@ -39,18 +39,31 @@ pub(super) async fn of_pod(
     index: Option<&str>,
     path: Option<&str>,
 ) -> Result<ModelFiles, Failure> {
-    let job = JobName::parse(reference, &api.namespace);
+    let RunName { job, index: named } = RunName::parse(reference, &api.namespace)?;
+    if named.is_some() && index.is_some() {
+        return Err(Failure::usage(format!("--index: {reference} names an index already; leave one out")));
+    }
+    let index = named.map(|index| index.to_string()).or(index.map(str::to_owned));
     // The right to register a model does not include that to read the job.
     let object = read_job(api, &job).await.unwrap_or_default();
-    if index.is_none() {
+    let outputs = if index.is_none() {
         // The one pod with stored outputs need not be the one with the model.
         check_outputs(&job, &object)?;
-    }
-    let outputs = Outputs::ask(api, &job, &object).await?;
+        Outputs::ask(api, &job, &object).await?
+    } else {
+        Outputs::ask_with_inherited(api, &job, &object).await?
+    };
     outputs.print_warnings(api, &job, &object).await;
-    choose(&outputs, index, path).map_err(|problem| {
-        Failure::negative(format!("{reference} {problem}; see `muster outputs {reference} --list`"))
-    })
+    let slot = index.map(|index| slot_of(&outputs, index)).transpose();
+    let files = slot.and_then(|slot| choose(&outputs, slot.as_deref(), path));
+    files.map_err(|problem| Failure::negative(format!("{job} {problem}; see `muster outputs {job} --list`")))
+}
+
+/// Users name the index that the program saw, and a retry stores its files under another.
+fn slot_of(outputs: &Outputs, index: String) -> Result<String, &'static str> {
+    let Ok(original) = index.parse() else { return Ok(index) };
+    let position = outputs.indexes.position(original).ok_or("has no such index")?;
+    Ok(position.to_string())
 }
 
 /// Returns the files of a sweep's best index, and its value.
@@ -68,7 +81,7 @@ pub(super) async fn best(
         )));
     }
     check_outputs(&job, &object)?;
-    let mut outputs = Outputs::ask(api, &job, &object).await?;
+    let mut outputs = Outputs::ask_with_inherited(api, &job, &object).await?;
     outputs.items.retain(|item| item.exit_code == Some(0));
     outputs.kept.extras.retain(|item| item.exit_code == Some(0));
     let mut found = metrics::read(&outputs, &BTreeMap::new()).await;
@@ -81,6 +94,10 @@ pub(super) async fn best(
     let scores: BTreeMap<u32, f64> =
         indexes.filter_map(|index| Some((index, ranking.value(index, &found)?))).collect();
     let metric = &ranking.metric;
+    let lacking = outputs.items.iter().filter_map(index_of).filter(|index| !scores.contains_key(index));
+    if let count @ 1.. = lacking.count() {
+        warn(&format!("muster: warning: --best: found no finite {metric} for {count} of the indexes"));
+    }
     let Some((index, value)) =
         scores.iter().min_by(|one, other| ranking.compare(Some(*one.1), Some(*other.1)))
     else {
@@ -95,7 +112,7 @@ pub(super) async fn best(
     outputs.kept.dropped.retain(|pod, _| pods.contains(pod));
     outputs.print_warnings(api, &job, &object).await;
     let value = serde_json::json!(value).to_string();
-    let label = harmless(&Indexes::of(&object).label(*index));
+    let label = harmless(&outputs.indexes.label(*index));
     warn(&format!("index {label} is the best of {}, with {metric} {value}", scores.len()));
     let files = choose(&outputs, Some(&slot), path)
         .map_err(|problem| Failure::negative(format!("{reference} {problem}")))?;

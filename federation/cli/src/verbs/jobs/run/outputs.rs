@@ -41,7 +41,7 @@ pub struct Outputs {
     /// The outputs of earlier pods, and of earlier jobs with this name.
     earlier: Vec<PodOutput>,
     pub kept: Kept,
-    indexes: Indexes,
+    pub indexes: Indexes,
     /// Whether the job has one pod, apart from its replacements.
     is_single: bool,
     /// Whether the job has succeeded by stopping pods, as a RayJob does with its cluster.

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use clap::Args;
+use muster_kubeapi::manifests::retry;
 use muster_model::{annotation, label};
 use serde_json::json;
 
@@ -76,7 +77,7 @@ async fn prepare(word: &str, args: &mut RunArgs, given: &Given) -> Result<(Api, 
         warn(&format!("muster: warning: {}", harmless(&warning)));
     }
     pods::change(&mut copy, origin.run.index, &mut args.job, given)?;
-    pods::avoid_ranks(&mut copy, &origin.job);
+    retry::avoid_ranks(&mut copy, &origin.job);
     args.labels.add_to(&mut copy);
     if args.output.is_some() {
         tree::annotations(&mut copy)[annotation::OUTPUTS] = json!("true");

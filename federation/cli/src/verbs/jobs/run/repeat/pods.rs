@@ -81,19 +81,6 @@ pub fn remove_index_launchers(job: &mut Value) {
     }
 }
 
-/// Keeps a single index from becoming a gang of one. It would get `RANK` and `WORLD_SIZE`, and trainers would run differently.
-pub fn avoid_ranks(job: &mut Value, earlier: &Value) {
-    let is_one_index = |job: &Value| {
-        retry::has_independent_indexes(job)
-            && count(job, "completions") == 1
-            && count(job, "parallelism") == 1
-    };
-    if is_one_index(job) && !is_one_index(earlier) {
-        // Only Jobs with equal counts have ranks, and no Job runs more pods than its completions.
-        job["spec"]["parallelism"] = json!(2);
-    }
-}
-
 /// Sets the number of pods, which all run at once.
 pub fn resize(job: &mut Value, pods: u32) {
     remove(&mut job["spec"], &INDEX_RULES);
