@@ -115,4 +115,34 @@ impl Series {
     pub fn points(&self) -> impl Iterator<Item = (i64, Option<f64>)> {
         self.steps.iter().copied().zip(self.values.iter().copied())
     }
+
+    /// Returns the name that tells this curve from the pod's others with its tag, such as `train` or `validation`.
+    ///
+    /// Trainers log into a new folder at each start, so a resumed run has several series for one curve. The name is
+    /// therefore the folder without the parts that name a start. If two such series begin at the same step, neither
+    /// continues the other, and each keeps its whole folder. The console's `lines.js` has the same rule.
+    pub fn curve(&self, of_pod: &[Series]) -> String {
+        let lasting = self.lasting_folder();
+        let is_parallel = |other: &Series| {
+            other.tag == self.tag
+                && other.folder != self.folder
+                && other.steps.first() == self.steps.first()
+                && other.lasting_folder() == lasting
+        };
+        if of_pod.iter().any(is_parallel) { self.folder.clone() } else { lasting }
+    }
+
+    fn lasting_folder(&self) -> String {
+        let names = self.folder.split('/').filter(|name| !names_a_start(name));
+        Vec::from_iter(names).join("/")
+    }
+}
+
+/// Whether a folder is named like Lightning's `version_3`, or has the digits of a date and a time.
+fn names_a_start(name: &str) -> bool {
+    const TIME_DIGITS_MIN: usize = 8;
+    let is_version = name.strip_prefix("version_").is_some_and(|number| number.parse::<u32>().is_ok());
+    let mut stretches = name.split(|it: char| !it.is_ascii_digit() && !"-_:T".contains(it));
+    is_version
+        || stretches.any(|stretch| stretch.matches(|it: char| it.is_ascii_digit()).count() >= TIME_DIGITS_MIN)
 }

@@ -1,5 +1,7 @@
 //! The final metrics of one tree: the numbers in its `metrics.json`, and the last value of each curve.
 
+use std::collections::BTreeMap;
+
 use muster_api::curves::Series;
 use prost::Message;
 
@@ -60,18 +62,19 @@ impl Finals {
     }
 }
 
-/// Returns the metrics of one tag.
+/// Returns the metrics of one tag: for each of its curves, the value of the series that begins last.
 ///
-/// A resumed program may log into a new folder, so the series that begins last has the tag's value. Series that begin
-/// together, such as Keras' `train` and `validation`, are also named by their folders.
+/// Several curves, such as Keras' `train` and `validation`, are named by their folders. If one of them also had the plain
+/// tag, a search would rank it against another curve of a run that has ended earlier.
 fn last_values(of_tag: &[Series]) -> Vec<Metric> {
-    let metric = |name: String, series: &Series| Metric { name, value: series.last.unwrap_or(f64::NAN) };
-    let latest = of_tag.iter().max_by_key(|series| (series.steps.first(), &series.folder));
-    let mut metrics = Vec::from_iter(latest.map(|series| metric(series.tag.clone(), series)));
-    for series in of_tag.iter().filter(|series| !series.folder.is_empty()) {
-        if of_tag.iter().filter(|other| other.steps.first() == series.steps.first()).count() > 1 {
-            metrics.push(metric(format!("{}/{}", series.folder, series.tag), series));
-        }
+    let mut in_order = Vec::from_iter(of_tag);
+    in_order.sort_by_key(|series| series.steps.first());
+    let latest = BTreeMap::from_iter(in_order.into_iter().map(|series| (series.curve(of_tag), series)));
+    let mut metrics = Vec::new();
+    for (curve, series) in &latest {
+        let is_plain = latest.len() == 1 || curve.is_empty();
+        let name = if is_plain { series.tag.clone() } else { format!("{curve}/{}", series.tag) };
+        metrics.push(Metric { name, value: series.last.unwrap_or(f64::NAN) });
     }
     metrics
 }
@@ -86,17 +89,26 @@ mod tests {
 
     #[test]
     fn a_resumed_curve_is_one_metric_and_parallel_ones_are_several() {
-        let series = |folder: &str, steps: [i64; 2], last| Series {
+        let series = |folder: &str, first: i64, last: f64| Series {
             tag: "loss".to_owned(),
             folder: folder.to_owned(),
-            steps: steps.into(),
-            last,
+            steps: vec![first, 9],
+            last: Some(last),
             ..Series::default()
         };
-        let resumed = [series("Feb01", [5, 9], Some(1.0)), series("Jan31", [1, 6], Some(2.0))];
-        assert_eq!(shown(&Finals::new(&resumed, b"").logged), "loss=1");
-        let parallel = [series("train", [1, 9], None), series("valid", [1, 9], Some(2.0))];
-        assert_eq!(shown(&Finals::new(&parallel, b"").logged), "loss=2 train/loss=NaN valid/loss=2");
+        for (one, other, first_step, expected) in [
+            ("runs/Feb01_00-10-00_b", "runs/Jan31_23-00-00_a", 5, "loss=1"),
+            ("logs/version_10", "logs/version_9", 5, "loss=1"),
+            ("20270201-001000/train", "20270131-230000/train", 5, "loss=1"),
+            ("version_0", "version_1", 1, "version_0/loss=1 version_1/loss=2"),
+            ("valid", "train", 1, "train/loss=2 valid/loss=1"),
+            ("valid", "train", 5, "train/loss=2 valid/loss=1"),
+            ("fold_1", "fold_0", 5, "fold_0/loss=2 fold_1/loss=1"),
+            ("eval", "", 5, "loss=2 eval/loss=1"),
+        ] {
+            let both = [series(one, first_step, 1.0), series(other, 1, 2.0)];
+            assert_eq!(shown(&Finals::new(&both, b"").logged), expected);
+        }
     }
 
     #[test]

@@ -92,6 +92,18 @@ fn the_loss_is_kept_among_a_million_tags() {
 }
 
 #[test]
+fn a_late_placeholder_at_step_0_is_not_the_last_value() {
+    let bytes = [loss(0, -1.0), loss(9, 0.5), loss(0, -1.0)].concat();
+    assert_eq!(read("events.out.tfevents.1", &bytes, 100).series[0].last, Some(0.5));
+}
+
+#[test]
+fn repeated_steps_give_no_point_twice() {
+    let bytes = [loss(0, 4.0), loss(1, 3.0), loss(0, 2.0), loss(1, 1.0)].concat();
+    assert_eq!(read("events.out.tfevents.1", &bytes, 100).series[0].steps, [0, 0, 1, 1]);
+}
+
+#[test]
 fn a_spike_survives_thinning() {
     let bytes: Vec<u8> =
         (0..20_000).flat_map(|step| loss(step, if step == 7_777 { 9.0 } else { 1.0 })).collect();

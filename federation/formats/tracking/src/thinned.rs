@@ -3,6 +3,8 @@
 //! Steps fall into buckets, whose width doubles when there are too many. Each bucket keeps its extremes, so no spike is lost,
 //! and its mean, for smoothing.
 
+use std::collections::BTreeSet;
+
 use muster_mutant::mutant;
 
 /// With three points in each, and the first and the last, a series has at most 482 points.
@@ -46,7 +48,10 @@ impl Thinned {
 
     pub fn add(&mut self, point: Point) {
         self.count += 1;
-        self.last = point;
+        // Lightning logs its placeholder for `hp_metric` at step 0 again when it tests the trained model.
+        if point.step != 0 || self.last.step <= 0 {
+            self.last = point;
+        }
         match self
             .buckets
             .binary_search_by_key(&(point.step >> self.shift), |bucket| bucket.low.step >> self.shift)
@@ -80,7 +85,9 @@ impl Thinned {
         }
         points.push(self.last);
         points.sort_by_key(|point| point.step);
-        points.dedup_by_key(|point| (point.step, point.finite()));
+        // A program that repeats steps has several values at one, so equal points need not be neighbours.
+        let mut seen = BTreeSet::new();
+        points.retain(|point| seen.insert((point.step, point.finite().map(f64::to_bits))));
         points
     }
 

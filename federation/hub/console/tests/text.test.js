@@ -7,6 +7,7 @@ import { duration, money, quantity } from '../web/lib/format.js';
 import { extent, linearAxis, logAxis, smoothed, trend } from '../web/lib/scale.js';
 import { plainLog, ranges, visible } from '../web/lib/text.js';
 import { textCell } from '../web/pages/costs/sheet.js';
+import { curveOf } from '../web/parts/curves/lines.js';
 
 function check(convert, cases) {
   assert.deepEqual(cases.map(([input]) => [input, convert(input)]), cases);
@@ -68,5 +69,18 @@ test('a command is split into its options', () => {
   check((line) => Object.fromEntries(optionsOf(line.split(' '))), [
     ['python -u a.py --fp16 --shift -1 --lr=2 opt.beta=3', { '--fp16': 'set', '--shift': '-1', '--lr': '2', 'opt.beta': '3', Command: 'python -u a.py' }],
     ['a --tag x --tag y $z', { '--tag': 'x y', Command: "a '$z'" }],
+  ]);
+});
+
+test('a resumed curve is one line, and parallel ones are several', () => {
+  const names = ([one, other, step]) => {
+    const series = [{ tag: 'loss', folder: one, steps: [1] }, { tag: 'loss', folder: other, steps: [step] }];
+    return [...new Set(series.map((each) => curveOf(each, series)))];
+  };
+  check(names, [
+    [['runs/Jan31_23-00-00_a', 'runs/Feb01_00-10-00_b', 5], ['runs']],
+    [['logs/version_9', 'logs/version_10', 5], ['logs']],
+    [['version_0', 'version_1', 1], ['version_0', 'version_1']],
+    [['train', 'valid', 5], ['train', 'valid']],
   ]);
 });

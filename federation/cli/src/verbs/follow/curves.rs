@@ -200,6 +200,16 @@ impl Reading {
         all
     }
 
+    /// Returns a job's name, with its namespace if the jobs come from several.
+    fn label(&self, run: &RunName) -> String {
+        let job = &run.job;
+        if self.runs.iter().all(|other| other.name.job.namespace == job.namespace) {
+            job.name.clone()
+        } else {
+            format!("{}/{}", job.namespace, job.name)
+        }
+    }
+
     fn json(&self) -> serde_json::Value {
         if let [only] = self.runs.as_slice() {
             return to_json(&only.curves);
@@ -260,7 +270,7 @@ impl Reading {
         if self.runs.len() > 1 {
             header.insert(1, "JOB");
             for (row, (name, _)) in rows.iter_mut().zip(lines) {
-                row.insert(1, name.job.name.clone());
+                row.insert(1, self.label(name));
             }
         }
         grid(&header, &rows)
@@ -269,7 +279,7 @@ impl Reading {
     fn row(position: usize, line: &Line<'_>) -> Vec<String> {
         let values = || line.points().filter_map(|(_, value)| value);
         let mut label = line.parts.last().map(|(pod, _)| pod.label.clone()).unwrap_or_default();
-        label.extend(line.folder.map(|folder| format!(" {folder}")));
+        label.extend(line.folder.as_ref().map(|folder| format!(" {folder}")));
         let stops: Vec<String> = line.interruptions().map(|step| step.to_string()).collect();
         let mut notes =
             Vec::from_iter((!stops.is_empty()).then(|| format!("interrupted at {}", stops.join(", "))));
@@ -301,7 +311,7 @@ impl Reading {
                 pod.line.parse().map(|index| run.indexes.original(index).to_string()).unwrap_or_default();
             for series in &pod.series {
                 is_thinned |= series.count > series.steps.len() as u64;
-                let mut names = Vec::from_iter(has_several.then(|| text(&run.name.job.name)));
+                let mut names = Vec::from_iter(has_several.then(|| text(&self.label(&run.name))));
                 names.extend([index.clone(), text(&pod.pod), text(&series.folder), text(&series.tag)]);
                 for (step, value) in series.points() {
                     sheet.serialize((&names, step, value.unwrap_or(f64::NAN)))?;

@@ -20,9 +20,9 @@ const PATIENCE: Duration = Duration::from_secs(300);
 /// The values of one tag in one slot, across its interruptions.
 pub struct Line<'a> {
     pub slot: &'a str,
-    /// Set if a pod has the tag in several folders, as Keras has for `train` and `validation`.
-    pub folder: Option<&'a str>,
-    /// The oldest pod comes first.
+    /// Set if a pod has several curves with the tag, as Keras has for `train` and `validation`.
+    pub folder: Option<String>,
+    /// The oldest pod comes first, and within a pod the series that begins first.
     pub parts: Vec<(&'a PodCurves, &'a Series)>,
 }
 
@@ -90,13 +90,12 @@ pub fn listed<'a>(tags: impl Iterator<Item = &'a String>) -> String {
 
 /// Returns the lines of a tag, in the order of their slots.
 pub fn lines<'a>(curves: &'a JobCurves, tag: &str) -> Vec<Line<'a>> {
-    let of_tag = |pod: &'a PodCurves| pod.series.iter().filter(move |series| series.tag == tag);
-    // Otherwise folders are ignored, because many programs name them after the time of their start.
-    let has_folders = curves.pods.iter().any(|pod| of_tag(pod).count() > 1);
+    // Otherwise folders are ignored, because each pod may have named its own in a way that `curve` does not know.
+    let has_folders = curves.pods.iter().any(|pod| has_several_curves(pod, tag));
     let mut lines: Vec<Line<'a>> = Vec::new();
     for pod in &curves.pods {
-        for series in of_tag(pod) {
-            let folder = has_folders.then_some(series.folder.as_str());
+        for series in series_of(pod, tag) {
+            let folder = has_folders.then(|| series.curve(&pod.series));
             let mut of_slot = lines.iter_mut().rev().take_while(|line| line.slot == pod.line);
             match of_slot.find(|line| line.folder == folder) {
                 Some(line) => line.parts.push((pod, series)),
@@ -105,6 +104,17 @@ pub fn lines<'a>(curves: &'a JobCurves, tag: &str) -> Vec<Line<'a>> {
         }
     }
     lines
+}
+
+fn series_of<'a>(pod: &'a PodCurves, tag: &str) -> Vec<&'a Series> {
+    let mut of_tag = Vec::from_iter(pod.series.iter().filter(|series| series.tag == tag));
+    of_tag.sort_by_key(|series| series.steps.first());
+    of_tag
+}
+
+fn has_several_curves(pod: &PodCurves, tag: &str) -> bool {
+    let names = series_of(pod, tag).into_iter().map(|series| series.curve(&pod.series));
+    BTreeSet::from_iter(names).len() > 1
 }
 
 impl Line<'_> {

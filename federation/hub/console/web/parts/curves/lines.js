@@ -12,17 +12,38 @@ import { html } from '../../lib/html.js';
  */
 
 const COLOURS = 10;
+/** Lightning's `version_3`, or the digits of a date and a time. */
+const NAME_OF_A_START = /^version_\d+$|(\d[-_:T]*){8}/;
+
+/** @type {(series: Series) => string} */
+const lastingFolder = ({ folder }) => folder.split('/').filter((name) => !NAME_OF_A_START.test(name)).join('/');
 
 /**
- * Joins the series of pods that have replaced each other. A resumed program may log into a new folder, so folders count
- * only if one pod has series of a tag that begin together.
+ * Returns the name that tells a curve from the pod's others with its tag. `Series::curve` in the API explains the rule.
+ * @type {(series: Series, ofPod: Series[]) => string}
+ */
+export function curveOf(series, ofPod) {
+  const lasting = lastingFolder(series);
+  const together = ofPod.filter((other) => other.tag === series.tag && other.steps[0] === series.steps[0]);
+  const hasParallel = together.some((other) => other !== series && lastingFolder(other) === lasting);
+  return hasParallel ? series.folder : lasting;
+}
+
+/** @param {Series[]} ofPod */
+function hasSeveralCurves(ofPod) {
+  const byTag = [...Map.groupBy(ofPod, ({ tag }) => tag).values()];
+  return byTag.some((ofTag) => new Set(ofTag.map((series) => curveOf(series, ofTag))).size > 1);
+}
+
+/**
+ * Joins the series of pods that have replaced each other. Folders count only if one pod has several curves with one tag.
  * @param {{ name: string, curves: JobCurves }[]} jobs The name is empty on a job's own page.
  * @returns {Line[]}
  */
 export function linesOf(jobs) {
   const lines = jobs.flatMap(({ name, curves: { pods } }) => {
-    const hasFolders = pods.some(({ series }) => new Set(series.map(({ tag, steps }) => `${steps[0]} ${tag}`)).size < series.length);
-    const parts = pods.flatMap((pod) => pod.series.toSorted((a, b) => a.steps[0] - b.steps[0]).map((series) => ({ ...pod, series, folder: hasFolders ? series.folder : '' })));
+    const hasFolders = pods.some(({ series }) => hasSeveralCurves(series));
+    const parts = pods.flatMap((pod) => pod.series.toSorted((a, b) => a.steps[0] - b.steps[0]).map((series) => ({ ...pod, series, folder: hasFolders ? curveOf(series, pod.series) : '' })));
     return [...Map.groupBy(parts, ({ line, folder }) => `${line} ${folder}`).values()].map((group) => {
       const { line, label, folder } = group[group.length - 1];
       const run = name && line ? `${name}:${label}` : name || label;

@@ -20,7 +20,7 @@ const USUAL_TAGS = 4;
 const MOST_SMOOTHING = 0.99;
 const MOST_WARNINGS = 10;
 /** Trainers also log counters, timings and totals, which are shown only on request. */
-const BOOKKEEPING = /(^|[/_])(epoch|step|runtime|per_second|flos)$/;
+const BOOKKEEPING = /(^|\/)(epoch|step|global_step|hp_metric)$|(runtime|per_second|flos)$/;
 
 /** @param {JobCurves[]} answers */
 export const tagsOf = (answers) => [...new Set(answers.flatMap(({ tags }) => tags))];
