@@ -12,9 +12,11 @@ def save(model: Output[Model], model_card: Output[Dataset], rows: Output[Dataset
 
     model.metadata["framework"] = "sklearn"
     Path(model.path + ".pkl").write_text("weights")
+    # Later versions of the SDK write this file themselves.
+    Path(model.path + ".kfp-preview.json").write_text("{}")
     Path(model_card.path + ".md").write_text("card")
     Path(rows.path).touch()
-    rows.set_path(tempfile.mkdtemp())
+    rows.set_path(tempfile.mkdtemp(suffix="[1]"))
     Path(rows.path + ".index").write_text("index")
     Path(rows.path, "part").write_text("raw")
 

@@ -1,3 +1,4 @@
+import glob
 import json
 import os
 import shutil
@@ -6,6 +7,10 @@ from pathlib import Path
 
 def is_in(path: Path, variable: str) -> bool:
     return Path(os.environ[variable]).resolve() in [path, *path.parents]
+
+
+def has_changed(path: Path, began: float) -> bool:
+    return any(it.lstat().st_ctime >= began for it in [path, *path.rglob("*")])
 
 
 def copy(source: Path, target: Path) -> None:
@@ -25,8 +30,10 @@ def collect(began: float) -> None:
         is_input = any(is_in(source, it) for it in os.environ if it.startswith("MUSTER_INPUT_"))
         if not custom and not is_input:
             continue
-        parts = [it for it in [source, *source.parent.glob(source.name + ".*")] if it.exists()]
-        is_new = not is_input or any(it.lstat().st_ctime >= began for part in parts for it in [part, *part.rglob("*")])
+        beside = source.parent.glob(glob.escape(source.name) + ".*")
+        own = [it for it in beside if is_input or has_changed(it, began)]
+        parts = [it for it in [source, *own] if it.exists()]
+        is_new = not is_input or any(has_changed(part, began) for part in parts)
         if parts and is_new and not is_in(source, "MUSTER_OUTPUT"):
             for part in parts:
                 copy(part, file.with_name(name + part.name[len(source.name) :]))

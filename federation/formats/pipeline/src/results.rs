@@ -15,6 +15,8 @@ use crate::values::{Artifact, Holder, Outputs, ParameterType, Place, quoted};
 pub const BYTES_MAX: u64 = 8 << 20;
 /// The last name in the path of a pod's folder for outputs, on each kind of member.
 const OUTPUT_FOLDERS: [&str; 2] = ["outputs", "output"];
+/// Since version 2.18, the SDK writes this file beside an artifact, for Kubeflow's pages. It is no part of the artifact.
+const PREVIEW_SUFFIX: &str = ".kfp-preview.json";
 
 /// The part of a tree that the hub has read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -147,7 +149,8 @@ impl Written<'_> {
         let entries =
             self.listing.paths.iter().filter(|entry| !longer.iter().any(|name| entry.starts_with(name)));
         let endings = entries.filter_map(|entry| entry.strip_prefix(path));
-        let mut suffixes = Vec::from_iter(endings.filter(|ending| !ending.contains('/')).map(str::to_owned));
+        let own = endings.filter(|ending| !ending.contains('/') && !ending.ends_with(PREVIEW_SUFFIX));
+        let mut suffixes = Vec::from_iter(own.map(str::to_owned));
         suffixes.sort();
         suffixes
     }
