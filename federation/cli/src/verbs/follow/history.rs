@@ -1,10 +1,11 @@
 //! `muster history`: lists runs with their values and final metrics. The hub filters and sorts them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use clap::{Args, ValueEnum, value_parser};
 use muster_api::run_history::{HistoryQuery, HistoryRow, RunHistory};
+use muster_api::words::JobState;
 use muster_api::{Verbatim, routes};
 use muster_model::DurationMs;
 
@@ -16,6 +17,8 @@ use crate::client::Api;
 use crate::exit::{Exit, Failure};
 use crate::system::now;
 use crate::verbs::fleet::cost::sheet::as_text;
+use crate::verbs::input::pick::JobName;
+use crate::verbs::input::run_name::RunName;
 use crate::verbs::print::age::since;
 use crate::verbs::print::grid::grid;
 use crate::verbs::print::money::dollars;
@@ -110,8 +113,7 @@ impl HistoryArgs {
         let word = word.strip_prefix("metrics.").unwrap_or(word);
         let metric = full_name(&history, word).map_err(|failure| failure.about("--sort"))?;
         if metric == word {
-            let others =
-                series::listed(history.metrics.iter().filter(|name| name.ends_with(&format!("/{word}"))));
+            let others = series::listed(history.metrics.iter().filter(|name| is_other_name(name, word)));
             if !others.is_empty() {
                 warn(&format!(
                     "muster: warning: --sort: runs without {word:?} come last, even if they have {others}"
@@ -163,6 +165,21 @@ impl HistoryArgs {
     }
 }
 
+/// Returns the finite final metrics of one run, as the history has them.
+pub async fn final_metrics(api: &Api, run: &RunName) -> Result<BTreeMap<String, f64>, Failure> {
+    let query = HistoryQuery { limit: Some(HistoryQuery::LIMIT_MAX), ..query_for(&run.job) };
+    let mut rows = wait_for_metrics(api, query).await?.into_typed().rows;
+    rows.retain(|row| row.state == JobState::Complete && (run.index.is_none() || row.index == run.index));
+    let [row] = rows.as_slice() else { return Ok(BTreeMap::new()) };
+    Ok(row.metrics.iter().filter_map(|(name, value)| Some((name.clone(), (*value)?))).collect())
+}
+
+/// Returns the query for the runs of one job.
+pub fn query_for(job: &JobName) -> HistoryQuery {
+    let id = format!("{}/{}/{}", job.kind.kind, job.namespace, job.name);
+    HistoryQuery { ids: Some(id), ..HistoryQuery::default() }
+}
+
 async fn wait_for_metrics(api: &Api, query: HistoryQuery) -> Result<Verbatim<RunHistory>, Failure> {
     let mut fewest = u64::MAX;
     let mut progressed = Instant::now();
@@ -184,6 +201,11 @@ async fn wait_for_metrics(api: &Api, query: HistoryQuery) -> Result<Verbatim<Run
 
 fn has_metric(history: &RunHistory, name: &str) -> bool {
     history.rows.iter().any(|row| row.metrics.contains_key(name))
+}
+
+/// Whether other runs may mean the same by this name, as with `train/loss` for `loss`, or `eval/loss` for `eval_loss`.
+fn is_other_name(name: &str, word: &str) -> bool {
+    name != word && (name.ends_with(&format!("/{word}")) || name.replace('/', "_") == word.replace('/', "_"))
 }
 
 /// Returns the metric that a user's word means, such as `train/loss` for `loss`.

@@ -46,11 +46,31 @@ impl Ranking {
         }
     }
 
-    /// Adds the metric from the job's curves, unless a `metrics.json` has it.
-    pub async fn complete(&self, api: &Api, job: &JobName, metrics: &mut Metrics) -> Result<(), Failure> {
-        if metrics.values().any(|fields| fields.contains_key(&self.metric)) {
-            return Ok(());
+    /// Adds the metric from the job's curves, for those of these indexes whose `metrics.json` lacks it.
+    pub async fn complete(
+        &self,
+        api: &Api,
+        job: &JobName,
+        indexes: &[u32],
+        metrics: &mut Metrics,
+    ) -> Result<(), Failure> {
+        let is_stated =
+            |index: &u32| metrics.get(index).is_some_and(|fields| fields.contains_key(&self.metric));
+        if !metrics.keys().any(is_stated) {
+            return self.add_from_curves(api, job, metrics).await;
         }
+        let lacking = BTreeSet::from_iter(indexes.iter().copied().filter(|index| !is_stated(index)));
+        let mut logged = Metrics::new();
+        // Without a fitting curve, these indexes have no value, and come last.
+        if !lacking.is_empty() && self.add_from_curves(api, job, &mut logged).await.is_ok() {
+            for (index, fields) in logged.into_iter().filter(|(index, _)| lacking.contains(index)) {
+                metrics.entry(index).or_default().extend(fields);
+            }
+        }
+        Ok(())
+    }
+
+    async fn add_from_curves(&self, api: &Api, job: &JobName, metrics: &mut Metrics) -> Result<(), Failure> {
         let mut known = series::fetch(api, job, &[]).await?.tags;
         // The tag may come after its folder.
         let mut tags = series::matching(&known, &self.metric);
@@ -64,7 +84,8 @@ impl Ranking {
         let mut names = BTreeSet::new();
         for tag in &tags {
             for line in series::lines(&curves, tag) {
-                let name = line.folder.map_or_else(|| tag.clone(), |folder| format!("{folder}/{tag}"));
+                let name =
+                    line.folder.as_ref().map_or_else(|| tag.clone(), |folder| format!("{folder}/{tag}"));
                 if let Ok(index) = line.slot.parse()
                     && name.ends_with(&self.metric)
                 {

@@ -53,6 +53,7 @@ use crate::verbs::print::output::DataFormat;
 use crate::verbs::print::screen::{self, harmless, warn};
 use crate::verbs::requests::hub::HubArgs;
 use muster_kubeapi::manifests::indexes::Indexes;
+use muster_kubeapi::manifests::retry::has_independent_indexes;
 
 /// Jobs with more pods show their progress instead of their logs, and no table.
 const LOGGED_PODS_MAX: u32 = 1_000;
@@ -302,7 +303,9 @@ async fn follow(job: &mut TrackedJob, delivery: &Delivery) -> anyhow::Result<Exi
     if let Err(error) = delivered {
         warn(&format!("muster: {error}"));
     }
-    let code = codes.into_values().find(|code| *code != 0);
+    let mut failures = codes.into_values().filter(|code| *code != 0);
+    let is_array = has_independent_indexes(&job.object);
+    let code = if is_array { failures.next() } else { gang::cause_among(failures) };
     Ok(code.map_or(Exit::No, |code| Exit::Code(u8::try_from(code).unwrap_or(u8::MAX))))
 }
 
@@ -336,7 +339,7 @@ async fn deliver(
         }
         let mut rows: Vec<u32> = (0..pods).collect();
         if let Some(ranking) = &delivery.sort {
-            match ranking.complete(&job.api, &job.name, &mut found).await {
+            match ranking.complete(&job.api, &job.name, &rows, &mut found).await {
                 Ok(()) => ranking.sort(&mut rows, &found),
                 Err(failure) => warn(&format!("muster: warning: the table is not sorted: {failure}")),
             }

@@ -85,14 +85,11 @@ pub(super) async fn best(
     outputs.items.retain(|item| item.exit_code == Some(0));
     outputs.kept.extras.retain(|item| item.exit_code == Some(0));
     let mut found = metrics::read(&outputs, &BTreeMap::new()).await;
-    ranking.complete(api, &job, &mut found).await?;
-    let indexes = outputs
-        .items
-        .iter()
-        .filter_map(index_of)
-        .chain(outputs.kept.slots().into_iter().filter_map(|slot| slot.parse().ok()));
+    let mut indexes = Vec::from_iter(outputs.items.iter().filter_map(index_of));
+    indexes.extend(outputs.kept.slots().into_iter().filter_map(|slot| slot.parse::<u32>().ok()));
+    ranking.complete(api, &job, &indexes, &mut found).await?;
     let scores: BTreeMap<u32, f64> =
-        indexes.filter_map(|index| Some((index, ranking.value(index, &found)?))).collect();
+        indexes.into_iter().filter_map(|index| Some((index, ranking.value(index, &found)?))).collect();
     let metric = &ranking.metric;
     let lacking = outputs.items.iter().filter_map(index_of).filter(|index| !scores.contains_key(index));
     if let count @ 1.. = lacking.count() {

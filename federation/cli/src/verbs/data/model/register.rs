@@ -7,6 +7,7 @@ use clap::Args;
 use muster_api::models::RegisterRequest;
 use muster_api::{routes, to_json};
 use muster_model::{Epoch, Key, variable};
+use serde_json::json;
 
 use super::Shown;
 use super::hugging_face::{self, Snapshot, Way};
@@ -16,8 +17,10 @@ use crate::client::Api;
 use crate::exit::Failure;
 use crate::verbs::data::dataset::add::{SourceArgs, import_request, upload};
 use crate::verbs::data::files;
+use crate::verbs::follow::history;
 use crate::verbs::follow::ranking::Ranking;
 use crate::verbs::input::pick::WorkKind;
+use crate::verbs::input::run_name::RunName;
 use crate::verbs::jobs::run::metrics;
 use crate::verbs::print::screen::{harmless, warn};
 
@@ -41,7 +44,7 @@ pub struct RegisterArgs {
     /// Take the sweep's successful pod with the best field of metrics.json, or last value of a curve
     #[arg(long, value_name = "min|max:METRIC", conflicts_with = "index", value_parser = Ranking::explicit)]
     best: Option<Ranking>,
-    /// A result of training; may be repeated [default: the numbers in the files' metrics.json]
+    /// A result of training; may be repeated [default: the numbers in the files' metrics.json, or else the job's last values]
     #[arg(long, value_name = "NAME=VALUE", value_parser = metric)]
     metric: Vec<(String, String)>,
     #[command(flatten)]
@@ -97,6 +100,9 @@ pub(super) async fn run(api: Api, args: RegisterArgs) -> anyhow::Result<Shown> {
             metrics.extend(found.into_iter().take(RegisterRequest::ITEMS_MAX - known_metrics.len()));
         }
     }
+    if metrics.is_empty() && is_job && args.best.is_none() {
+        metrics = Box::pin(logged_metrics(&api, &args.from, args.index.as_deref())).await;
+    }
     metrics.extend(known_metrics);
     let request = RegisterRequest {
         tree: stored.tree,
@@ -151,6 +157,15 @@ async fn stored_metrics(api: &Api, tree: &str, folder: &Path) -> BTreeMap<String
     let numbers =
         fields.into_iter().flatten().filter(|(name, value)| value.is_number() && RegisterRequest::fits(name));
     numbers.take(RegisterRequest::ITEMS_MAX).map(|(name, value)| (name, value.to_string())).collect()
+}
+
+/// Returns the last values of a run's curves. An older hub, or one that refuses the history, costs only the metrics.
+async fn logged_metrics(api: &Api, reference: &str, index: Option<&str>) -> BTreeMap<String, String> {
+    let Ok(mut run) = RunName::parse(reference, &api.namespace) else { return BTreeMap::new() };
+    run.index = run.index.or(index.and_then(|index| index.parse().ok()));
+    let found = history::final_metrics(api, &run).await.unwrap_or_default();
+    let fitting = found.into_iter().filter(|(name, _)| RegisterRequest::fits(name));
+    fitting.take(RegisterRequest::ITEMS_MAX).map(|(name, value)| (name, json!(value).to_string())).collect()
 }
 
 /// Returns the Run of the pod in which this command runs, if its job is of the model's namespace.

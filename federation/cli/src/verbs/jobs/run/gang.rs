@@ -3,6 +3,10 @@
 use muster_kubeapi::manifests::sweep::PODS_MAX;
 use muster_model::GangSizes;
 
+/// The exit codes of a program that SIGTERM or SIGKILL has ended.
+pub const TERMINATED: i32 = 143;
+const KILLED: i32 = 137;
+
 /// Parses `N` or `MIN..MAX`. torchrun's own `MIN:MAX` is taken too.
 pub fn parse_sizes(text: &str) -> Result<GangSizes, String> {
     let (min, max) = text.split_once("..").or(text.split_once(':')).unwrap_or((text, text));
@@ -23,4 +27,9 @@ pub fn variables(sizes: GangSizes, gpus: u32) -> Vec<(&'static str, String)> {
         ("PET_MASTER_ADDR", "$(MUSTER_MASTER_ADDR)".to_owned()),
         ("PET_MASTER_PORT", "$(MUSTER_MASTER_PORT)".to_owned()),
     ]
+}
+
+/// Returns the exit code of the rank that has failed first. The others were then stopped with SIGTERM, and at last killed.
+pub fn cause_among(exit_codes: impl Iterator<Item = i64>) -> Option<i64> {
+    exit_codes.min_by_key(|code| (*code == i64::from(TERMINATED), *code == i64::from(KILLED)))
 }

@@ -86,6 +86,7 @@ pub async fn read_one(client: &Client, tree: &str, folder: &Path) -> Result<Opti
 
 /// Python writes a diverged loss as `NaN` or `Infinity`. These are no JSON, so they become texts.
 pub fn parse(bytes: &[u8]) -> Option<Map<String, Value>> {
+    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
     if let Ok(fields) = serde_json::from_slice(bytes) {
         return Some(fields);
     }
@@ -162,5 +163,6 @@ mod tests {
         "#]]
         .assert_eq(&table(&Indexes::of(&job), &[0, 1, 2], &exit_codes, &metrics, None));
         assert_eq!(parse(b"[1]"), None);
+        assert_eq!(parse("\u{feff}{}\r\n".as_bytes()), Some(Map::new()));
     }
 }

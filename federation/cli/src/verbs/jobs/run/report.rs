@@ -268,7 +268,8 @@ impl Report {
         let Some(ranking) = ranking else { return Ok(()) };
         let known = self.indexes.iter().filter_map(|row| Some((row.own_index, row.metrics.clone()?)));
         let mut metrics = Metrics::from_iter(known);
-        if let Err(failure) = ranking.complete(&job.api, &job.name, &mut metrics).await {
+        let indexes = Vec::from_iter(metrics.keys().copied());
+        if let Err(failure) = ranking.complete(&job.api, &job.name, &indexes, &mut metrics).await {
             self.warn(format!("the indexes are not sorted: {failure}"));
             return Err(failure);
         }
