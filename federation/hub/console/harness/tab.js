@@ -15,7 +15,9 @@ export function launch() {
   const candidates = process.env.PATH.split(delimiter).map((folder) => join(folder, 'chromium'));
   const executablePath = candidates.find(existsSync);
   if (!executablePath) throw new Error('chromium is not on PATH: apt-get install chromium fonts-liberation');
-  return chromium.launch({ executablePath, args: ['--disable-gpu', '--disable-quic', '--disable-lcd-text'], timeout: PATIENCE_MS });
+  // In the locale C, Chromium saves a file with a name beyond ASCII as `download`.
+  const env = { ...process.env, LC_ALL: 'C.UTF-8' };
+  return chromium.launch({ executablePath, env, args: ['--disable-gpu', '--disable-quic', '--disable-lcd-text'], timeout: PATIENCE_MS });
 }
 
 /** A page with cookies of its own. */
