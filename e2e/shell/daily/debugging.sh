@@ -42,6 +42,12 @@ cmp project/train tune-code/train
 muster outputs "$(muster describe job/tuned | sed -n 's/^  Code: *//p')" --code
 diff --recursive project code
 
+# The ranks that are stopped do not hide the exit code of the one that has failed.
+status=0
+muster run --name ranks --nodes 2 -- sh -c 'test $RANK = 0 && touch $0 && exec sleep 600
+    until test -e $0; do sleep 0.1; done; exit 4' "$PWD/begun" || status=$?
+test $status = 4
+
 # A gang from a manifest becomes one pod with the files of the rank that failed.
 muster apply -f - <<'END'
 apiVersion: batch/v1
@@ -55,6 +61,7 @@ spec:
   parallelism: 2
   backoffLimit: 0
   template:
+    metadata: {labels: {app: board, study: gangs}}
     spec:
       restartPolicy: Never
       containers:
@@ -65,4 +72,8 @@ spec:
         args: ['echo rank $JOB_COMPLETION_INDEX >trace; exit $JOB_COMPLETION_INDEX']
 END
 refuses failed muster wait gang
-prints 'fix.rank 1' muster debug gang -- cat patch trace
+kubectl create service clusterip board --tcp 6006
+prints 'fix.rank 1' muster debug gang --name rank -- cat patch trace
+
+# No Service sends requests to the shell.
+prints '^gangs$' kubectl get job rank -o 'jsonpath={.spec.template.metadata.labels.app}{.spec.template.metadata.labels.study}'

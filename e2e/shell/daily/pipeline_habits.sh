@@ -47,6 +47,8 @@ prints 'shell-2 +Stopped.*shell +NotRun.*notify +Succeeded' muster pipeline show
 muster wait pipelinerun/paths
 muster outputs pipelinerun/paths --to returned
 prints '^weights$' cat returned/Output*
+step=$(kubectl get jobs -o name | grep paths-check)
+muster rerun "${step#*/}"
 prints 'save +Cached.*pickled@1' muster pipeline retry paths --model pickled=save --model indexed=save:rows
 prints weightsrawindex muster run --model pickled@1 --model indexed@1 -- \
     sh -c 'cat $MUSTER_MODEL_PICKLED/model.pkl $MUSTER_MODEL_INDEXED/part $MUSTER_MODEL_INDEXED/rows.index'

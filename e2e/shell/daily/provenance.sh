@@ -33,6 +33,7 @@ refuses 'at most 10000 rows' answers 'run-history?limit=10001' .
 answers "$jobs/tune/provenance" '.command == ["sh", "train"] and .images == [] and .inputs[0].job == "job/prepare" and
     .datasets[0].version == "v1" and ([.. | .isGone?] | any | not) and (tostring | contains("hidden") | not)'
 code=$(jq -r .code.digest answer.json)
+prints 'Content-Disposition: attachment' kubectl get --raw "/muster/v1/namespaces/$TEAM/trees/$code/file?path=train" -v 8
 
 # An interrupted pod's curves count, and its metrics.json does not.
 muster run --name resumed --detach -- sh -c 'cd $MUSTER_OUTPUT; test -e $0 && exit
@@ -85,6 +86,11 @@ muster dataset remove rows
 prints "Command: +sh train.*NOTE=plain.*Values: +lr=9.Code: +$code.Datasets: +rows v1 .gone" muster model lineage best@1
 muster model delete best@1
 muster dataset add large large
+
+# An index without metrics.json competes with its curve.
+muster run --name mixed --sweep loss=1,5 -- sh -c 'cd $MUSTER_OUTPUT; echo "{\"loss\": $loss}" >metrics.jsonl
+    test $loss = 1 || cp metrics.jsonl metrics.json'
+prints 'index 0 loss=1 is the best of 2' muster model register mixed --from job/mixed --best min:loss
 
 # The first index of a wide sweep becomes a model, although only the last 32 Runs are kept.
 muster dataset remove large

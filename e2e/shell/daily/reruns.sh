@@ -40,6 +40,14 @@ prints 'JOB.*fixed .*same .*tune ' muster curves tune:2 same:1 fixed --sort loss
 prints '^job,index.tune,2.same,1$' uniq <(muster curves tune:2 same -o csv | cut -d , -f 1,2)
 refuses 'no curves' muster curves tune:7
 
+muster outputs tune:1 --to one
+prints '^1_' ls one
+muster model register same --from job/same
+prints 'Metrics: +train/loss=1' muster model lineage same@1
+muster model delete same@1
+refuses 'indexes failed: 2' muster rerun tune:2 --name repeated
+muster outputs repeated --remove
+
 refuses 'no index 3' muster rerun tune:3
 refuses 'muster debug' muster rerun tune -it
 refuses 'cannot replace' muster rerun tune --name tune --replace
@@ -49,6 +57,9 @@ for verb in 'rerun tune' 'debug tune' 'outputs tune --code'; do
     # shellcheck disable=SC2086
     refuses '[Ff]orbidden' muster $verb --kubeconfig stranger.yaml -n "$TEAM"
 done
+muster user add colleague --namespace "$TEAM" --token >colleague.yaml
+kubectl create rolebinding colleague --clusterrole admin --user colleague
+prints 'secret values that muster-admin gave' muster rerun tune --dry-run --kubeconfig colleague.yaml
 
 # The same files from a later commit leave an applied Job as it is.
 muster run --name applied --nodes 2 --workdir project --dry-run -- sh -c 'echo "$RANK of $PET_NNODES"' >job.yaml
@@ -57,9 +68,16 @@ commit_all project
 prints unchanged muster apply -f job.yaml
 prints "Commit: +$(git -C project rev-parse HEAD~)" muster describe job/applied
 prints '2 of 3' muster rerun applied --nodes 3
+refuses 'is a gang' muster rerun applied:1
+
+# Kubernetes would fill in the old value, whatever the sweep sets.
+kubectl create job plain --image busybox -- echo 'rate $(LR)'
+refuses 'would keep its old value' muster rerun plain --sweep LR=1,2
+prints 'rate 2' muster rerun plain --sweep LR=1,2 -- echo 'rate {LR}'
 
 muster sbatch --name batch --chdir project --array 4,6 --wrap 'echo "task $SLURM_ARRAY_TASK_ID $NOTE"'
 prints 'task 6 again' muster rerun batch:1 -e NOTE=again
+prints "Command: +/bin/sh -c '#!/bin/sh.*echo .task" muster describe job/batch
 refuses 'muster sbatch' muster rerun batch --gpus 2
 
 muster cancel reader

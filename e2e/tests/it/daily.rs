@@ -297,3 +297,15 @@ async fn mutants_of_the_surroundings_are_caught() {
     .await;
     catches("bad_nodes", &[("jobs_return_to_barred_nodes", "lacks ^[3-6]$")]).await;
 }
+
+#[cfg(debug_assertions)]
+#[tokio::test]
+async fn mutants_that_falsify_or_expose_runs_are_caught() {
+    catches("retries", &[("retries_forget_earlier_results", "lacks 0/score:1 1/score:0")]).await;
+    catches("reruns", &[("reruns_read_present_data", "lacks first code, index 1")]).await;
+    let bugs = [
+        ("files_are_shown_inline", "lacks Content-Disposition"),
+        ("history_shows_hidden_metrics", r#""metrics":["loss","speed"]"#),
+    ];
+    catches("provenance", &bugs).await;
+}

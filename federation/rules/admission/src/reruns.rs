@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use muster_core::State;
 use muster_kubeapi::kinds::Warning;
-use muster_model::{Chain, DataUse, Dependency, DependencyStage, Key, Spec, annotation, kinds};
+use muster_model::{
+    Chain, DataUse, Dependency, DependencyStage, JobInput, JobSpec, Key, Spec, annotation, kinds, mutant,
+};
 
 use crate::verdict::Accepted;
 use crate::write::Write;
@@ -28,6 +30,9 @@ pub fn origin(write: &Write<'_>) -> Option<Origin> {
 
 /// Copies the versions into the new job's spec, and warns if it will read others.
 pub fn inherit_data(state: &State, origin: &Origin, new: &mut Accepted) {
+    if mutant!(reruns_read_present_data) {
+        return;
+    }
     let Spec::Job(spec) = &mut new.put.spec else { return };
     let object = state.load(&origin.job);
     let Some(earlier) = object.as_ref().and_then(|object| object.job()) else {
@@ -45,6 +50,10 @@ pub fn inherit_data(state: &State, origin: &Origin, new: &mut Accepted) {
     spec.constraints.data_versions.retain(|data| !origin.present.contains(&data.dataset));
     if let Some((old, own)) = earlier.spec.rules.chain.as_ref().zip(spec.rules.chain.as_mut()) {
         inherit_chain(old, Arc::make_mut(own), &origin.present);
+    }
+    let given = inputs_from_pipeline(&earlier.spec, &origin.present);
+    if !given.is_empty() {
+        spec.chain_mut().inputs.extend(given);
     }
     for data in &spec.constraints.data_versions {
         if spec.inline_placement().is_none_or(|options| options.datasets.contains(&data.dataset)) {
@@ -71,6 +80,15 @@ fn inherit_chain(earlier: &Chain, new: &mut Chain, present: &[Arc<str>]) {
         new.inputs
             .extend(earlier.inputs.iter().filter(|input| Some(&input.name) == met.input.as_ref()).cloned());
     }
+}
+
+/// Returns the inputs that no dependency has added. A pipeline gives them to its step, whose document does not name them.
+fn inputs_from_pipeline(earlier: &JobSpec, present: &[Arc<str>]) -> Vec<JobInput> {
+    let Some(chain) = &earlier.rules.chain else { return Vec::new() };
+    let is_awaited = |name: &Arc<str>| chain.after.iter().any(|wait| wait.input.as_ref() == Some(name));
+    let given =
+        chain.inputs.iter().filter(|input| !is_awaited(&input.name) && !present.contains(&input.name));
+    given.cloned().collect()
 }
 
 fn replacement(state: &State, origin: &Key, data: &DataUse) -> Option<String> {

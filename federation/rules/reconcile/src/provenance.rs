@@ -12,6 +12,8 @@ use serde_json::{Value, json};
 
 /// The words of a launcher: a shell, `-c`, its script, and the script's `$0`.
 const LAUNCHER_WORDS: usize = 4;
+/// The first line of the launcher of a batch script.
+const OWN_CODE: &str = "# muster";
 /// Kubernetes demands an image, so `muster run` writes this one if the user names none.
 const PLACEHOLDER_IMAGE: &str = "busybox";
 
@@ -79,7 +81,22 @@ fn command(program: Container<'_>, head: &Value) -> Vec<String> {
             words.drain(..LAUNCHER_WORDS);
         }
     }
-    words
+    batch_script(&words).unwrap_or(words)
+}
+
+/// Returns a command that runs only the user's script, if `muster sbatch` has put its launcher around one.
+fn batch_script(words: &[String]) -> Option<Vec<String>> {
+    let [_shell, _flag, launcher, name, script, interpreter, option, arguments @ ..] = words else {
+        return None;
+    };
+    if name != "sbatch" || !launcher.starts_with(OWN_CODE) {
+        return None;
+    }
+    let mut command = vec![interpreter.clone()];
+    command.extend(option.split_whitespace().map(str::to_owned));
+    command.extend(["-c".to_owned(), script.clone(), name.clone()]);
+    command.extend_from_slice(arguments);
+    Some(command)
 }
 
 /// Kubernetes reads `$$` as `$`.

@@ -18,6 +18,7 @@ use crate::verbs::print::grid::{grid, pairs};
 use crate::verbs::print::output::DataFormat;
 use crate::verbs::print::screen::{self, harmless};
 use crate::verbs::requests::hub::HubArgs;
+use crate::verbs::requests::identity::own_identity;
 use crate::verbs::requests::kinds::Kinds;
 
 /// The resources of Muster's own verbs, so that `can-i drain` needs no second word.
@@ -224,13 +225,8 @@ async fn list(api: &Api) -> anyhow::Result<Exit> {
 }
 
 async fn whoami(api: &Api) -> anyhow::Result<Exit> {
-    let answer = api
-        .request(Method::POST, "/apis/authentication.k8s.io/v1/selfsubjectreviews", Some(&json!({})))
-        .await?
-        .json()?;
-    let user = &answer["status"]["userInfo"];
-    let (name, groups) = (user["username"].as_str().unwrap_or_default(), texts(&user["groups"]).join(", "));
-    screen::print(&pairs(&[("User", harmless(name)), ("Groups", harmless(&groups))]))?;
+    let Identity { name, groups } = own_identity(api).await?;
+    screen::print(&pairs(&[("User", harmless(&name)), ("Groups", harmless(&groups.join(", ")))]))?;
     Ok(Exit::Done)
 }
 

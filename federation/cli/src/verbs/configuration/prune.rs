@@ -1,8 +1,6 @@
 //! The steps of `muster apply --prune`: check that the files are safe, write their configuration, delete the rest.
 
-use http::Method;
-use muster_kubeapi::access::{Identity, texts};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::objects::{Id, Objects};
 use super::removals::{Contents, Removals};
@@ -12,10 +10,9 @@ use crate::client::Api;
 use crate::exit::{Exit, Failure};
 use crate::verbs::print::screen;
 use crate::verbs::requests::batch::Progress;
+use crate::verbs::requests::identity::own_identity;
 use crate::verbs::requests::kinds::Kinds;
 use crate::verbs::requests::merge;
-
-const OWN_USER: &str = "/apis/authentication.k8s.io/v1/selfsubjectreviews";
 
 /// Files to which a hub may safely be made equal.
 pub struct Prune<'a> {
@@ -95,13 +92,4 @@ impl<'a> Prune<'a> {
     fn writer<'b>(&'b self, id: &'b Id, object: &Value) -> Result<Writer<'b>, Failure> {
         Ok(Writer { api: self.api, kind: self.kinds.of(object)?, id, is_dry_run: self.is_dry_run })
     }
-}
-
-async fn own_identity(api: &Api) -> Result<Identity, Failure> {
-    let review = api.request(Method::POST, OWN_USER, Some(&json!({}))).await?.json()?;
-    let user = &review["status"]["userInfo"];
-    Ok(Identity {
-        name: user["username"].as_str().unwrap_or_default().to_owned(),
-        groups: texts(&user["groups"]),
-    })
 }

@@ -23,7 +23,7 @@ use crate::verbs::data::servers::{self, Server};
 use crate::verbs::input::pick::{JobName, WORK, WorkKind};
 use crate::verbs::jobs::pipeline_steps;
 use crate::verbs::print::screen;
-use crate::verbs::print::screen::warn;
+use crate::verbs::print::screen::{harmless, warn};
 use crate::verbs::requests::hub::HubArgs;
 use muster_api::url::{escape, with_query};
 
@@ -150,6 +150,13 @@ pub async fn run(mut args: LogsArgs) -> anyhow::Result<Exit> {
     let api = args.hub.api()?;
     if let Some(run) = pipeline_steps::run_name(&args.what, args.step.as_deref())? {
         args.what = pipeline_steps::job_of(&api, run, args.step.as_deref(), args.follow).await?;
+    }
+    if let Some((job, _index)) = args.what.split_once(':') {
+        let job = JobName::parse(job, &api.namespace);
+        let hint = format!(
+            "name a job or a pod, without an index; `muster logs {job} --all-ranks` shows all indexes"
+        );
+        return Err(Failure::usage(harmless(&hint)).into());
     }
     let part = LogPart {
         namespace: api.namespace.clone(),

@@ -3,6 +3,7 @@
 pub mod batch;
 pub mod call;
 pub mod hub;
+pub mod identity;
 pub mod kinds;
 pub mod merge;
 pub mod stream;

@@ -138,6 +138,14 @@ pub fn narrow(job: &mut Value, indexes: &IndexSet) -> Result<(), String> {
     if ranges.len() > ARGUMENT_BYTES_MAX {
         return Err("its failed indexes do not fit into a command; submit it again".to_owned());
     }
+    // The setup script runs before the launcher.
+    let setup = job["metadata"]["annotations"][annotation::SETUP].as_str().unwrap_or_default();
+    if setup.contains("JOB_COMPLETION_INDEX") {
+        return Err(
+            "its setup script reads the index, and would get another one; move that step into the command"
+                .to_owned(),
+        );
+    }
     let pod = &mut job["spec"]["template"]["spec"];
     let text = pod.to_string().replace("$$", "");
     if text.contains("$(JOB_COMPLETION_INDEX)") || text.contains("job-completion-index") {
@@ -245,6 +253,9 @@ mod tests {
             job["spec"]["template"]["spec"]["containers"][0]["command"] = command;
             assert!(refusal(&job).contains(want), "{want}");
         }
+        let mut job = failed(array(), "0");
+        job["metadata"]["annotations"][annotation::SETUP] = json!("fetch shard-$JOB_COMPLETION_INDEX");
+        assert!(refusal(&job).contains("setup script reads the index"));
     }
 
     #[test]

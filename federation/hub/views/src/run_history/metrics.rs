@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use muster_model::{Key, PackKey};
+use muster_model::{Key, PackKey, mutant};
 use muster_tracking::{Finals, Metric};
 
 use super::trials::Trial;
@@ -51,7 +51,7 @@ impl<'a> Survey<'a> {
 
     /// Returns a trial's metrics. Of several with one name, the first counts.
     pub fn metrics(&mut self, job: &Key, trial: &Trial) -> Vec<&'a Metric> {
-        if !self.readable.contains(&job.namespace) {
+        if !self.readable.contains(&job.namespace) && !mutant!(history_shows_hidden_metrics) {
             self.forbidden += 1;
             return Vec::new();
         }

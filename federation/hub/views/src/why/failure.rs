@@ -1,6 +1,7 @@
 //! Summarizes a failed job: the cause first, then the failed indexes, then the rule that ended it. Pure.
 
 use muster_api::jobs::PodProblem;
+use muster_kubeapi::manifests::indexes::Indexes;
 use muster_model::{FinishReason, IndexSet, Job, TimeMs};
 
 /// The words with which members append a pod's cause to Kubernetes' message.
@@ -19,18 +20,25 @@ const COUNTING_RULES: [&str; 6] = [
     "FailJobSetFailurePolicyAction",
 ];
 
-/// `pod` is a failed pod of the job, for failures whose message names no cause.
-pub(super) fn summary(job: &Job, failure: &FinishReason, at: TimeMs, pod: Option<&PodProblem>) -> String {
+/// `pod` is a failed pod of the job, for failures whose message names no cause. Indexes are named as the programs saw them.
+pub(super) fn summary(
+    job: &Job,
+    meanings: &Indexes,
+    failure: &FinishReason,
+    at: TimeMs,
+    pod: Option<&PodProblem>,
+) -> String {
     let (message, last_pod) = match failure.message.split_once(LAST_POD) {
         Some((message, cause)) => (message, Some(evidence_first(cause))),
         None => (&*failure.message, None),
     };
     let rule = format!("{message} ({})", failure.reason);
     let failed = failed_indexes(job);
-    let indexes = (!failed.is_empty()).then(|| listed(job, &failed));
+    let indexes = (!failed.is_empty())
+        .then(|| listed(job, &failed.iter().map(|index| meanings.original(index)).collect()));
     let parts = if COUNTING_RULES.contains(&&*failure.reason) {
         let mirrored = pod.map(|pod| format!("{} ({})", pod.evidence, pod.layer));
-        let cause = last_pod.or_else(|| noted_cause(job, &failed)).or(mirrored);
+        let cause = last_pod.or_else(|| noted_cause(job, meanings, &failed)).or(mirrored);
         let is_rule_obvious = match &*failure.reason {
             "BackoffLimitExceeded" => job.spec.backoff_limit == 0 && cause.is_some(),
             "FailedIndexes" => indexes.is_some(),
@@ -45,12 +53,15 @@ pub(super) fn summary(job: &Job, failure: &FinishReason, at: TimeMs, pod: Option
 }
 
 /// Returns the cause of a failed index from a spread job's notes on its members.
-fn noted_cause(job: &Job, failed: &IndexSet) -> Option<String> {
+fn noted_cause(job: &Job, meanings: &Indexes, failed: &IndexSet) -> Option<String> {
     let mut members = job.spread.iter().flat_map(|spread| &spread.members);
     members.find_map(|member| {
         let (index, cause) = member.problem.strip_prefix("index ")?.split_once(FAILED_BY)?;
+        let index = index.parse().ok()?;
         // The index of a note may have succeeded later.
-        failed.contains(index.parse().ok()?).then(|| format!("index {index}: {}", evidence_first(cause)))
+        failed
+            .contains(index)
+            .then(|| format!("index {}: {}", meanings.original(index), evidence_first(cause)))
     })
 }
 
@@ -99,7 +110,7 @@ mod tests {
             evidence: "pyhton was not found".to_owned(),
             ..PodProblem::default()
         };
-        summary(&job, failure, TimeMs(0), Some(&pod)) + "\n"
+        summary(&job, &Indexes::of(&serde_json::Value::Null), failure, TimeMs(0), Some(&pod)) + "\n"
     }
 
     #[test]

@@ -10,10 +10,12 @@ use muster_api::jobs::{self, ClusterReason, Explanation, PodProblem};
 use muster_api::words;
 use muster_core::State;
 use muster_kubeapi::kinds::quantity::bytes_text;
+use muster_kubeapi::manifests::indexes::Indexes;
 use muster_model::{AttemptState, Job, JobPhase, Key, Object};
 use muster_model::{FleetUse, MemberName, TimeMs};
 use muster_placement::{Hold, PlacementReport, Verdict};
 use muster_proto::federation::PodMirror;
+use muster_reconcile::provenance::head_of;
 
 use crate::gpu_use::finding;
 use crate::{Viewer, game_days, prices, queues, silence};
@@ -99,7 +101,7 @@ fn stored_facts(
         phase: phase(job),
         summary: data_on_its_way(state, object)
             .or_else(|| dependencies::summary(state, object))
-            .unwrap_or_else(|| summary(job, &pods)),
+            .unwrap_or_else(|| summary(object, job, &pods)),
         attempt,
         pods,
         cost: progress::cost(state, object, now).to_string(),
@@ -195,12 +197,14 @@ fn data_on_its_way(state: &State, job: &Object) -> Option<String> {
 }
 
 /// Summarizes a job that is not waiting for placement.
-fn summary(job: &Job, pods: &[PodProblem]) -> String {
+fn summary(object: &Object, job: &Job, pods: &[PodProblem]) -> String {
     let attempt = job.attempt.as_ref();
     match (&job.phase, attempt) {
         (JobPhase::Finished(finish), _) => match &finish.failure {
             // The innermost layer comes last. Pods that were evicted or lost earlier are rarely the cause.
-            Some(reason) => failure::summary(job, reason, finish.at, pods.last()),
+            Some(reason) => {
+                failure::summary(job, &Indexes::of(&head_of(object)), reason, finish.at, pods.last())
+            }
             None => format!("completed at {}", finish.at),
         },
         (_, Some(attempt)) => {

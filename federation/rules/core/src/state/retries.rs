@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use muster_model::{Dependency, ExtraPart, IndexSet, Key, Object, ResultPart, TreePurpose};
+use muster_model::{Dependency, ExtraPart, IndexSet, Key, Object, ResultPart, TreePurpose, mutant};
 
 use super::State;
 use super::dependencies::StoredOutput;
@@ -21,6 +21,9 @@ impl State {
     pub fn outputs_for<'a>(&'a self, dependency: &'a Dependency) -> Vec<(Arc<str>, StoredOutput<'a>)> {
         let mut outputs = Vec::new();
         for part in dependency.result_parts() {
+            if mutant!(retries_forget_earlier_results) && part.inherited.is_some() {
+                continue;
+            }
             for stored in self.final_outputs(part.job, part.uid) {
                 outputs.extend(part.place_of(&stored.output.slot).map(|place| (place, stored)));
             }

@@ -8,13 +8,16 @@ mod manifest;
 use std::io::IsTerminal;
 
 use clap::Args;
+use http::Method;
 use muster_api::routes;
+use muster_api::url::escape;
 use muster_kubeapi::manifests::indexes::Indexes;
 use muster_kubeapi::manifests::{retry, sweep};
 use muster_model::{IndexSet, annotation};
 use serde_json::{Value, json};
 
 use super::after::AfterArgs;
+use super::gang::TERMINATED;
 use super::outputs::Outputs;
 use super::repeat::flags::Changing;
 use super::repeat::origin::Origin;
@@ -22,15 +25,13 @@ use super::repeat::tree::{self, annotated, annotations};
 use super::repeat::{pods, ties};
 use super::shell::Session;
 use super::{JobArgs, PodArgs};
+use crate::client::Api;
 use crate::exit::{Exit, Failure};
 use crate::verbs::data::output_list::index_of;
 use crate::verbs::follow::terminal::is_terminal;
 use crate::verbs::follow::tracked_job::{Outcome, check_outputs, outcome};
 use crate::verbs::print::screen::{harmless, warn};
 use crate::verbs::requests::hub::HubArgs;
-
-/// The exit code of the ranks that were stopped after another had failed.
-const TERMINATED: i32 = 143;
 
 const EXAMPLES: &str = "\
 Each flag replaces one setting of the job, as in `muster rerun`.
@@ -79,7 +80,11 @@ pub async fn run(args: DebugArgs) -> anyhow::Result<Exit> {
     let name = args.name.unwrap_or_else(|| origin.new_name("debug"));
     let mut copy = origin.copy(&name, &given);
     warn(&format!("opening a copy of {}", origin.run));
+    if let Some(rank) = origin.run.index.filter(|_| !retry::has_independent_indexes(&origin.job)) {
+        warn(&format!("the job is a gang, so the copy is rank 0 of 1, with the files of rank {rank}"));
+    }
     manifest::make_interactive(&mut copy, origin.run.index);
+    manifest::leave_services(&mut copy, &services(&origin.api).await);
     if !given.has("resume_from") {
         resume(&origin, &mut copy).await?;
     }
@@ -139,6 +144,13 @@ fn first_failure(job: &Value, outputs: &Outputs) -> Option<u32> {
         candidates.extend(unfinished.iter().next());
     }
     candidates.first().copied()
+}
+
+/// Returns the namespace's Services, or none to a user who may not list them.
+async fn services(api: &Api) -> Vec<Value> {
+    let path = format!("/api/v1/namespaces/{}/services", escape(&api.namespace));
+    let list = api.request(Method::GET, &path, None).await.and_then(|reply| reply.json());
+    list.map(|list| tree::items(&list["items"])).unwrap_or_default()
 }
 
 /// Lets the copy start from the job's last checkpoint.

@@ -3,9 +3,10 @@
 use std::path::Path;
 
 use clap::Args;
+use muster_kubeapi::manifests::indexes::Indexes;
 use muster_kubeapi::manifests::retry;
 use muster_model::{annotation, label};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::repeat::flags::{Changing, Given};
 use super::repeat::origin::Origin;
@@ -88,7 +89,25 @@ async fn prepare(word: &str, args: &mut RunArgs, given: &Given) -> Result<(Api, 
             "the job's pods call {host}, which belongs to the earlier job; let them use $MUSTER_MASTER_ADDR"
         )));
     }
+    if given.has("sweep") {
+        check_swept_variables(&submission.manifest)?;
+    }
     Ok((origin.api, submission))
+}
+
+/// A sweep sets its variables within the pod, after Kubernetes has filled in each `$(NAME)` with the old value.
+fn check_swept_variables(job: &Value) -> Result<(), Failure> {
+    let pod = job["spec"]["template"]["spec"].to_string().replace("$$", "");
+    let axes = Indexes::of(job).axes;
+    let Some(axis) = axes.iter().find(|axis| pod.contains(&format!("$({})", axis.variable()))) else {
+        return Ok(());
+    };
+    Err(Failure::usage(format!(
+        "--sweep: the job's template has $({0}), which would keep its old value; \
+         give a command with {{{1}}} after --, or change one value with --env {0}=VALUE",
+        axis.variable(),
+        axis.name
+    )))
 }
 
 fn check(origin: &Origin, new_name: &str, given: &Given) -> Result<(), Failure> {

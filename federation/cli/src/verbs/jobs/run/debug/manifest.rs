@@ -34,6 +34,17 @@ pub fn make_interactive(job: &mut Value, index: Option<u32>) {
     program["stdinOnce"] = json!(true);
 }
 
+/// Removes the labels by which a Service would send requests to the shell. A headless one only gives pods their names.
+pub fn leave_services(job: &mut Value, services: &[Value]) {
+    let labels = &mut job["spec"]["template"]["metadata"]["labels"];
+    for service in services.iter().filter(|service| service["spec"]["clusterIP"] != "None") {
+        let Some(selector) = service["spec"]["selector"].as_object() else { continue };
+        if selector.iter().all(|(name, value)| labels[name.as_str()] == *value) {
+            remove(labels, &Vec::from_iter(selector.keys().map(String::as_str)));
+        }
+    }
+}
+
 /// Makes the index and its values plain variables, because a shell in the pod passes through no launcher.
 fn fix_index(job: &mut Value, index: u32) {
     let axes = Indexes::of(job).axes;

@@ -25,7 +25,7 @@ use crate::verbs::requests::hub::HubArgs;
 /// Arguments of `muster outputs`.
 #[derive(Args)]
 pub struct OutputsArgs {
-    /// JOB, job/JOB, jobset/JOB, NAMESPACE/JOB, or pipelinerun/RUN
+    /// JOB, job/JOB, jobset/JOB, NAMESPACE/JOB, JOB:INDEX, or pipelinerun/RUN
     #[arg(value_name = "JOB")]
     job: String,
     /// The step of a pipelinerun/RUN
@@ -94,7 +94,8 @@ pub async fn run(mut args: OutputsArgs) -> anyhow::Result<Exit> {
     of_job(args).await
 }
 
-async fn of_job(args: OutputsArgs) -> anyhow::Result<Exit> {
+async fn of_job(mut args: OutputsArgs) -> anyhow::Result<Exit> {
+    args.take_index_from_name()?;
     if args.code {
         let (api, name) = args.locate()?;
         Box::pin(code::fetch(&api, &name, args.to)).await?;
@@ -184,6 +185,21 @@ async fn take(args: &OutputsArgs, job: &TrackedJob, mirrors: follow::Mirrors) ->
 }
 
 impl OutputsArgs {
+    /// Reads `JOB:INDEX`, as `muster history` prints it, like `--index`.
+    fn take_index_from_name(&mut self) -> Result<(), Failure> {
+        let Some((job, index)) = self.job.split_once(':').filter(|(job, _)| *job != "sha256") else {
+            return Ok(());
+        };
+        if self.index.is_some() || self.follow || self.remove || self.earlier || self.checkpoint {
+            return Err(Failure::usage(format!("these flags take a whole job; leave out :{index}")));
+        }
+        let index =
+            selection::parse(index).map_err(|reason| Failure::usage(format!("{}: {reason}", self.job)))?;
+        self.index = Some(index);
+        self.job = job.to_owned();
+        Ok(())
+    }
+
     fn locate(&self) -> Result<(Api, JobName), Failure> {
         let mut api = self.hub.api()?;
         let name = JobName::parse(&self.job, &api.namespace);

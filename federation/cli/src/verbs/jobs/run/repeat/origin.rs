@@ -15,12 +15,14 @@ use super::tree::{self, annotated, annotations, remove};
 use crate::client::Api;
 use crate::exit::Failure;
 use crate::system::{now, random_id};
+use crate::verbs::follow::history::query_for;
 use crate::verbs::input::pick::WORK;
 use crate::verbs::input::run_name::RunName;
 use crate::verbs::jobs::run::outputs::read_job;
 use crate::verbs::jobs::run::{JobArgs, Submission, limits};
 use crate::verbs::print::screen::{harmless, warn};
 use crate::verbs::requests::hub::HubArgs;
+use crate::verbs::requests::identity::own_identity;
 
 /// Leaves room for a suffix and an index within the 63 characters of a host name.
 const STEM_CHARS_MAX: usize = 40;
@@ -129,9 +131,28 @@ impl Origin {
                 "muster: warning: {name} names the earlier job's run, so the copy logs there; change it with --env"
             ));
         }
+        if secret.is_none()
+            && annotated(&copy, annotation::OWN_SECRET).is_some()
+            && let Some(user) = self.other_user().await
+        {
+            warn(&format!(
+                "muster: warning: the copy gets the secret values that {} gave to {}; use your own with --secret-env or --env-file",
+                harmless(&user),
+                self.run.job
+            ));
+        }
         tree::prune(&mut copy);
         let has_own_image = Template::new(&copy["spec"]["template"]).names_its_image();
         Ok(Submission { manifest: copy, secret, has_own_image })
+    }
+
+    /// Returns the job's creator, if that is known to be somebody else.
+    async fn other_user(&self) -> Option<String> {
+        let query = query_for(&self.run.job);
+        let history = self.api.call(&routes::RUN_HISTORY).query(query).ask().await.ok()?;
+        let creator = &history.rows.first()?.user;
+        let caller = own_identity(&self.api).await.ok()?;
+        (*creator != caller.name).then(|| creator.clone())
     }
 
     /// A job has either a named Placement or one of its own, and flags must not change the one that others share.

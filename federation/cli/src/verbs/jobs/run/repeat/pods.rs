@@ -95,8 +95,9 @@ fn check(job: &Value, index: Option<u32>, given: &Given) -> Result<(), Failure> 
     let is_sweep = !Indexes::of(job).axes.is_empty();
     if let Some(index) = index {
         if !is_array {
+            let nature = if is_gang { "a gang" } else { "no array or sweep" };
             return Err(Failure::usage(format!(
-                "the job is no array or sweep, so it runs as a whole; leave out :{index}"
+                "the job is {nature}, so it runs as a whole; leave out :{index}"
             )));
         }
         check_index(job, index)?;

@@ -53,7 +53,7 @@ impl Array {
     /// Returns the ids as the values of `--sweep`.
     pub(super) fn sweep(&self) -> String {
         let items = self.ranges.iter().map(|&(first, last, step)| match step {
-            1 => format!("{first}..{last}"),
+            1 if first < last => format!("{first}..{last}"),
             _ => (first..=last).step_by(step as usize).map(|id| id.to_string()).collect::<Vec<_>>().join(","),
         });
         items.collect::<Vec<_>>().join(",")

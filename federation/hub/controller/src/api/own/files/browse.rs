@@ -15,6 +15,7 @@ use muster_api::browse::{FileQuery, Folder, FolderEntry, FolderQuery};
 use muster_api::url::escape;
 use muster_files::{Content, Entry};
 use muster_kubeapi::status::{Reason, Status};
+use muster_model::mutant;
 
 use crate::api::http::call::Call;
 use crate::api::http::query;
@@ -55,7 +56,9 @@ pub async fn file(call: &Call, namespace: &str, tree: &str) -> Answered {
     let name = escape(path.rsplit('/').next().unwrap_or_default());
     let attachment = HeaderValue::try_from(format!("attachment; filename*=UTF-8''{name}"));
     let headers = response.headers_mut();
-    headers.insert(CONTENT_DISPOSITION, attachment.expect("an escaped name is ASCII"));
+    if !mutant!(files_are_shown_inline) {
+        headers.insert(CONTENT_DISPOSITION, attachment.expect("an escaped name is ASCII"));
+    }
     headers.insert(CONTENT_LENGTH, length.into());
     muster_console::protect(headers);
     Ok(response)
