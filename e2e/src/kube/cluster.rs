@@ -4,6 +4,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
+use bytes::Bytes;
+use http::Method;
 
 use super::certificates::Certificates;
 use super::device_plugin;
@@ -61,12 +63,13 @@ impl Cluster {
         )?;
         let namespaces = Namespaces::new(network)?;
         lead_to_api(&namespaces, &address)?;
-        let mut parts = control_plane(&namespaces, &folder, &certificates, &address)?;
+        let mut parts = start_api(&namespaces, &folder, &certificates, &address)?;
         let api = Endpoint::new(&url, &ca, TOKEN)?;
         until(&mut parts, "its API server is ready", || async {
-            api.get("/api/v1/namespaces/default").await.is_ok()
+            is_healthy(&api).await && api.get("/api/v1/namespaces/default").await.is_ok()
         })
         .await?;
+        parts.extend(start_controllers(&namespaces, &folder, &certificates)?);
         parts.push(names(&namespaces, &folder)?);
         let (images, kubeconfig) = (images::write(&folder)?, folder.join("kubeconfig"));
         let node = Node::prepare(&namespaces, first_node(&plan), &certificates.file("ca.crt"))?;
@@ -139,33 +142,57 @@ fn first_node(plan: &Plan) -> Site {
     }
 }
 
-fn control_plane(
+fn start_api(
     namespaces: &Namespaces,
     folder: &Path,
     certificates: &Certificates,
     address: &str,
 ) -> anyhow::Result<Vec<Part>> {
-    let program = |tool: Tool| tools::find(tool).context("a part of Kubernetes");
-    let kubeconfig = format!("--kubeconfig={}", folder.join("kubeconfig").display());
-    let accounts = format!("--service-account-private-key-file={}", certificates.file("sa.key"));
-    let roots = format!("--root-ca-file={}", certificates.file("ca.crt"));
-    let alone = "--leader-elect=false".to_owned();
-    let gates = format!("--feature-gates={DEVICES_BY_RESOURCE}=true");
-    let local = "--bind-address=127.0.0.1".to_owned();
-    let mut parts = Vec::new();
-    for (name, tool, arguments) in [
+    let programs = [
         ("etcd", Tool::Etcd, etcd(folder)),
         ("kube-apiserver", Tool::KubeApiserver, api_server(folder, certificates, address)),
-        (
-            "kube-controller-manager",
-            Tool::KubeControllerManager,
-            vec![kubeconfig.clone(), alone.clone(), local.clone(), accounts, roots, gates.clone()],
-        ),
-        ("kube-scheduler", Tool::KubeScheduler, vec![kubeconfig, alone, local, gates]),
-    ] {
-        parts.push(Part::start(namespaces, name, &program(tool)?, arguments, folder)?);
+    ];
+    start_all(namespaces, folder, programs)
+}
+
+/// The API server must be healthy: the controller manager gives up on it after ten seconds.
+fn start_controllers(
+    namespaces: &Namespaces,
+    folder: &Path,
+    certificates: &Certificates,
+) -> anyhow::Result<Vec<Part>> {
+    let shared = vec![
+        format!("--kubeconfig={}", folder.join("kubeconfig").display()),
+        "--leader-elect=false".to_owned(),
+        "--bind-address=127.0.0.1".to_owned(),
+        format!("--feature-gates={DEVICES_BY_RESOURCE}=true"),
+    ];
+    let mut of_manager = shared.clone();
+    of_manager.push(format!("--service-account-private-key-file={}", certificates.file("sa.key")));
+    of_manager.push(format!("--root-ca-file={}", certificates.file("ca.crt")));
+    let programs = [
+        ("kube-controller-manager", Tool::KubeControllerManager, of_manager),
+        ("kube-scheduler", Tool::KubeScheduler, shared),
+    ];
+    start_all(namespaces, folder, programs)
+}
+
+fn start_all(
+    namespaces: &Namespaces,
+    folder: &Path,
+    programs: [(&'static str, Tool, Vec<String>); 2],
+) -> anyhow::Result<Vec<Part>> {
+    let mut parts = Vec::new();
+    for (name, tool, arguments) in programs {
+        let program = tools::find(tool).context("a part of Kubernetes")?;
+        parts.push(Part::start(namespaces, name, &program, arguments, folder)?);
     }
     Ok(parts)
+}
+
+async fn is_healthy(api: &Endpoint) -> bool {
+    let answer = api.once(Method::GET, "/healthz", "*/*", Bytes::new()).await;
+    answer.is_ok_and(|answer| answer.status.is_success())
 }
 
 /// Starts CoreDNS to resolve the names of Services and their Pods.
