@@ -1,4 +1,4 @@
-//! Asks the hub for whom it takes this client.
+//! Reads the user name and the groups under which the hub has authenticated this client.
 
 use http::Method;
 use muster_kubeapi::access::{Identity, texts};

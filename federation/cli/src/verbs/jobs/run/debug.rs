@@ -146,7 +146,7 @@ fn first_failure(job: &Value, outputs: &Outputs) -> Option<u32> {
     candidates.first().copied()
 }
 
-/// Returns the namespace's Services, or none to a user who may not list them.
+/// The list is empty if the request fails, so that a user without the right to list Services still gets a shell.
 async fn services(api: &Api) -> Vec<Value> {
     let path = format!("/api/v1/namespaces/{}/services", escape(&api.namespace));
     let list = api.request(Method::GET, &path, None).await.and_then(|reply| reply.json());
