@@ -101,7 +101,7 @@ pub const MUTANTS: &[Mutant] = &[
     // Burst pools.
     story("burst_run_tags_anew", Story::LeaderDiesMidApply, "burst pools"),
     mutant("burst_failed_run_counts", BurstPools, "burst pools"),
-    mutant("burst_removes_busy", BurstPools, "burst pools"),
+    mutant("burst_removes_busy", BurstPools, "burst pools").seen_at(3),
     mutant("burst_cost_forgotten", BurstPools, "burst pools"),
     // Grants, leases, fences: on the hub.
     story("ack_without_read_index", Story::DeposedLeaderSide, "S5").seen_at(21),
