@@ -1,10 +1,11 @@
 //! Walks, copies and removes folders whose content users chose. Nothing here follows a link, and everything blocks.
 
 use std::collections::BTreeSet;
-use std::fs::{self, File, Metadata, Permissions};
+use std::fs::{self, File, FileTimes, Metadata, Permissions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::Path;
+use std::time::SystemTime;
 
 /// The unit in which `stat` counts blocks.
 const BLOCK_BYTES: u64 = 512;
@@ -93,13 +94,18 @@ pub fn copy(from: &Path, to: &Path) -> io::Result<()> {
         }
         fs::copy(path, &target)?;
         allow(&target, seen, 0o600)?;
-        File::open(&target)?.set_modified(seen.modified()?)
+        set_time(&target, seen.modified()?)
     })?;
     // Filling a folder changes its time.
     for (folder, modified) in folders {
-        File::open(folder)?.set_modified(modified)?;
+        set_time(&folder, modified)?;
     }
     Ok(())
+}
+
+/// Sets the time of access too, because file systems on FUSE 2 ignore a change of only one of them.
+pub fn set_time(path: &Path, modified: SystemTime) -> io::Result<()> {
+    File::open(path)?.set_times(FileTimes::new().set_accessed(modified).set_modified(modified))
 }
 
 /// Runs file I/O away from the threads that serve heartbeats.
@@ -114,7 +120,7 @@ pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
 
 #[cfg(test)]
 mod tests {
-    use std::time::{Duration, SystemTime};
+    use std::time::Duration;
 
     use super::*;
 

@@ -1,7 +1,7 @@
 //! Pulls images for the site's Apptainer on the login node, once per digest, and prepares pods to run in them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
@@ -332,7 +332,7 @@ impl Images {
 /// Returns false if the file does not exist.
 async fn mark_as_used(file: &Path) -> bool {
     let file = file.to_owned();
-    blocking(move || File::open(file).and_then(|file| file.set_modified(SystemTime::now())).is_ok()).await
+    blocking(move || file_tree::set_time(&file, SystemTime::now()).is_ok()).await
 }
 
 fn prepare_incoming(folder: &Path, certificates: &[Vec<u8>]) -> std::io::Result<()> {
