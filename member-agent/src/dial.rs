@@ -9,7 +9,7 @@ use hyper_util::rt::TokioIo;
 use muster_chaos_inject::{Effects, FaultyStream};
 use muster_proto::federation::pb::federation_client::FederationClient;
 use muster_proto::federation::pb::files_client::FilesClient;
-use muster_proto::federation::{MAX_FILES_MESSAGE_BYTES, MAX_FRAME_BYTES};
+use muster_proto::federation::{FILES_PROTOCOL, HTTP2_FRAME_BYTES, MAX_FILES_MESSAGE_BYTES, MAX_FRAME_BYTES};
 use muster_proxy::Proxy;
 use rustls::ClientConfig;
 use rustls_pki_types::ServerName;
@@ -32,6 +32,9 @@ const KEEPALIVE: Duration = Duration::from_secs(5);
 
 /// A ping may wait behind packs on a slow link.
 const FILES_PING_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The receive window of a request to the store, which holds a whole pack.
+const FILES_WINDOW_BYTES: u32 = 9 << 20;
 
 /// The receive window of a bulk call.
 const BULK_WINDOW_BYTES: u32 = 256 << 10;
@@ -60,9 +63,14 @@ impl Replica {
 
     /// Opens a separate connection to the file store.
     pub(crate) async fn dial_files(&self) -> anyhow::Result<FilesClient<Channel>> {
-        let endpoint =
-            endpoint(&self.address)?.keep_alive_timeout(FILES_PING_TIMEOUT).http2_adaptive_window(true);
-        Ok(FilesClient::new(channel(endpoint, self.clone()).await?)
+        let endpoint = endpoint(&self.address)?
+            .keep_alive_timeout(FILES_PING_TIMEOUT)
+            .max_frame_size(HTTP2_FRAME_BYTES)
+            .initial_stream_window_size(FILES_WINDOW_BYTES)
+            .initial_connection_window_size(2 * FILES_WINDOW_BYTES);
+        let mut tls = ClientConfig::clone(&self.tls);
+        tls.alpn_protocols.insert(0, FILES_PROTOCOL.to_vec());
+        Ok(FilesClient::new(channel(endpoint, Replica { tls: Arc::new(tls), ..self.clone() }).await?)
             .max_decoding_message_size(MAX_FILES_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_FILES_MESSAGE_BYTES))
     }

@@ -30,6 +30,7 @@ use crate::traffic::Gateways;
 const EVENTS_MAX: usize = 1_024;
 
 /// An event from a session to the agent's loop.
+#[expect(clippy::large_enum_variant, reason = "events wait only in a short queue")]
 pub(crate) enum Event {
     Input(Input),
     Opened(Outbox),

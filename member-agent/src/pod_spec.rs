@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use muster_backend as backend;
+use muster_backend::volumes::PodVolumes;
 use muster_backend::{Documents, FenceGrant, Gang, PodIdentity, PodSpec};
 use muster_gpus::GpuNames;
 use muster_member_machine::{KILL_BUDGET_MS, PodStart};
@@ -75,6 +76,7 @@ pub(crate) fn spec(
         given_labels,
         files,
         gpu_access: backend::GpuAccess::default(),
+        volumes: PodVolumes { named: start.attempt.spec.volumes().to_vec(), ..PodVolumes::default() },
     })
 }
 

@@ -1,8 +1,8 @@
 //! Adds to a job's template what one of its pods needs on every backend.
 
-use muster_backend::port_variable;
+use muster_backend::{Documents, Variables, port_variable};
 use muster_member_machine::PodStart;
-use muster_model::{DesiredAttempt, DurationMs, SpreadRule, kinds, mutant};
+use muster_model::{DesiredAttempt, DurationMs, SpreadRule, kinds, mutant, variable};
 use muster_pod::TemplateMut;
 use muster_proto::federation::INDEX_FAILURE_COUNT;
 use serde_json::Value;
@@ -36,6 +36,11 @@ pub(crate) fn of(start: &PodStart, child: Option<&ChildPod<'_>>) -> Result<Value
     if let Some(checkpoint) = &start.attempt.checkpoint {
         let folder = checkpoints::folder(&start.attempt.job, &start.attempt.spec, start.index);
         checkpoints::add_variables(&mut template, checkpoint, folder.as_ref());
+    }
+    if let Some(checkpoint) = start.attempt.spec.volume_checkpoint()
+        && let Some(variables) = Variables::of_all(&mut template, &Documents::default()).first_mut()
+    {
+        variables.set_default(variable::CHECKPOINT_DIR, &checkpoint.path);
     }
     // A container that restarts in place would find a half-written save. A new pod gets a restore.
     if start.attempt.spec.checkpoint_dir().is_some() && template["spec"]["restartPolicy"] == "OnFailure" {

@@ -281,6 +281,7 @@ mod tests {
             given_labels: Vec::new(),
             files: None,
             gpu_access: muster_backend::GpuAccess::default(),
+            volumes: muster_backend::volumes::PodVolumes::default(),
         }
     }
 

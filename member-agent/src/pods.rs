@@ -52,6 +52,7 @@ pub(crate) struct Pods {
     member: MemberName,
     hub: HubAddresses,
     site: Arc<BTreeMap<String, String>>,
+    volumes: Arc<[muster_backend::volumes::SiteVolume]>,
     pub(crate) gpus: GpuNames,
     pins_cpus: bool,
     ids: BTreeMap<PodId, backend::PodId>,
@@ -88,6 +89,7 @@ impl Pods {
             member,
             hub: hub.clone(),
             site,
+            volumes: config.settings.site.volumes.clone(),
             gpus,
             ids,
             queues,
@@ -133,6 +135,7 @@ impl Pods {
                 if start.attempt.spec.rules.delegation.is_some() {
                     hub_access::add_variables(&mut spec.template, start.id.epoch, &self.hub.all());
                 }
+                spec.volumes.of_member = self.volumes.clone();
                 let defaults = PodDefaults::new(self.site.clone(), &self.member, start);
                 self.call(start.id, Call::Defaults(defaults));
                 self.call(start.id, Call::Start(Box::new(spec)));

@@ -1,4 +1,4 @@
-//! The agent's way to the hub's file store: the leader of its session, over a connection that heartbeats do not use.
+//! The agent's way to the hub's file store: the leader of its session, over connections that heartbeats do not use.
 
 #[cfg(test)]
 pub(crate) mod fake;
@@ -26,17 +26,28 @@ const PATIENCE: Duration = Duration::from_secs(15 * 60);
 /// The time for one request. Several packs share a link that may be slow.
 const REQUEST_LIMIT: Duration = Duration::from_secs(300);
 
-/// The hub's store. Clones share one connection.
+/// The most connections to the store. Linux lets each have 4 MiB in flight, and one core encrypts for each.
+const CONNECTIONS: usize = 6;
+
+/// The hub's store. Clones share its connections.
 #[derive(Clone)]
 pub(crate) struct Store(Arc<dyn Hub>);
 
 /// Tells the store which replica leads.
 pub(crate) struct StoreRoute(watch::Sender<Option<Arc<Leader>>>);
 
-/// The replica of one session. It is dialled at the first request.
+/// The replica of one session.
 struct Leader {
     replica: Replica,
+    connections: [Connection; CONNECTIONS],
+}
+
+/// One connection to it, which is dialled at its first request.
+#[derive(Default)]
+struct Connection {
     client: OnceCell<FilesClient<Channel>>,
+    /// Each request in flight has a clone.
+    requests: Arc<()>,
 }
 
 /// Sends each request to the current leader.
@@ -90,7 +101,9 @@ impl Store {
 impl StoreRoute {
     /// Sends further requests to the replica of a new session, or to none.
     pub(crate) fn set(&self, replica: Option<Replica>) {
-        self.0.send_replace(replica.map(|replica| Arc::new(Leader { replica, client: OnceCell::new() })));
+        self.0.send_replace(
+            replica.map(|replica| Arc::new(Leader { replica, connections: Default::default() })),
+        );
     }
 }
 
@@ -102,7 +115,11 @@ impl Leader {
         if !is_report && self.replica.effects.refuses(FaultKind::StoreOutage) {
             return Err(unavailable("a fault is injected; see `muster chaos list`"));
         }
-        let dialled = self.client.get_or_try_init(|| Box::pin(self.replica.dial_files())).await;
+        // The first of the least busy ones, so that a member without transfers keeps only one open.
+        let connection = self.connections.iter().min_by_key(|it| Arc::strong_count(&it.requests));
+        let connection = connection.expect("there are several");
+        let _in_flight = Arc::clone(&connection.requests);
+        let dialled = connection.client.get_or_try_init(|| Box::pin(self.replica.dial_files())).await;
         let mut client = dialled.map_err(|error| unavailable(&format!("{error:#}")))?.clone();
         let answer = client.send(request).await.map_err(|status| unavailable(status.message()))?.into_inner();
         let status = u16::try_from(answer.status).ok().and_then(|status| StatusCode::from_u16(status).ok());

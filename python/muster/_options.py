@@ -41,6 +41,7 @@ class PodOptions(HubOptions, total=False):
     no_cache: bool
     model: str | Sequence[str] | None
     data: str | Sequence[str] | None
+    volume: str | Sequence[str] | None
 
     env: Mapping[str, object] | Sequence[str] | None
     secret: str | Sequence[str] | None

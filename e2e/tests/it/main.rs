@@ -76,3 +76,4 @@ mod top;
 mod transfers;
 mod upkeep;
 mod version;
+mod volumes;

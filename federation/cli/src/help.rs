@@ -26,7 +26,7 @@ pub const GROUPS: [Group; 7] = [
     },
     Group {
         heading: "Data and models",
-        commands: &["outputs", "dataset", "checkpoint", "model", "serve", "services", "gateway", "store"],
+        commands: &["outputs", "dataset", "volume", "checkpoint", "model", "serve", "services", "gateway", "store"],
     },
     Group {
         heading: "The fleet",

@@ -8,6 +8,7 @@
 //! The folder holds the hub's identity. Rerun the command with it to print the same hub with another image or address.
 
 mod gateway;
+mod storage;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -58,6 +59,9 @@ pub struct InstallArgs {
     /// Replicas of the hub
     #[arg(long, value_name = "N", default_value = "3", value_parser = ["1", "3", "5"])]
     replicas: String,
+    /// Size of each replica's disk, such as 2Ti; the file store gets limits that suit it [default: the last one, or 10Gi]
+    #[arg(long, value_name = "SIZE", value_parser = storage::parse)]
+    storage: Option<String>,
     /// Allow another --replicas than before, and print the commands that change the running hub
     #[arg(long)]
     resize: bool,
@@ -85,6 +89,7 @@ pub fn run(args: &InstallArgs) -> anyhow::Result<Exit> {
     let dir = state_dir(args.state.as_ref(), "hub")?;
     private_dir(&dir)?;
     let _lock = lock(&dir)?;
+    let storage = storage::choose(&dir, args.storage.as_deref(), args.values)?;
     let is_resized = record_size(&dir, replicas, args)?;
     let cluster_id = keep(&dir.join("cluster-id"), || Ok(format!("{:032x}", crate::system::random_id())))?;
     let founder = dir.join("controllers").join(NAME);
@@ -95,9 +100,13 @@ pub fn run(args: &InstallArgs) -> anyhow::Result<Exit> {
         // Two new replicas of three could otherwise found a second hub.
         config["join"] = true.into();
     }
+    if let Some(size) = &storage {
+        config["store"] = storage::limits(size)?;
+    }
     let urls: Vec<_> = (0..replicas).map(|number| format!("https://{}:7440", inside_host(number))).collect();
     let hub = Hub {
         image: &args.image,
+        storage,
         replicas,
         has_members_outside: !outside.is_empty(),
         config,
@@ -207,6 +216,8 @@ fn config(
 /// Inputs for the manifests of one hub.
 struct Hub<'a> {
     image: &'a str,
+    /// The size of each replica's disk, unless the manifests or the chart choose it.
+    storage: Option<String>,
     replicas: usize,
     has_members_outside: bool,
     config: Value,
@@ -233,6 +244,8 @@ impl Hub<'_> {
         let all = MANIFESTS
             .replace(IMAGE, &format!("image: {}\n", json!(self.image)))
             .replace(REPLICAS, &format!("replicas: {}\n", self.replicas));
+        let size = self.storage.as_deref().unwrap_or(storage::USUAL);
+        let all = all.replace(&format!("{{storage: {}}}", storage::USUAL), &format!("{{storage: {size}}}"));
         let outside = if self.has_members_outside { self.replicas } else { 0 };
         let service = |number| OUTSIDE.replace(&format!("{NAME}-0"), &format!("{NAME}-{number}"));
         let documents = [all].into_iter().chain((0..outside).map(service));
@@ -243,10 +256,13 @@ impl Hub<'_> {
     }
 
     fn values(&self) -> Result<String, Failure> {
-        let Hub { image, replicas, has_members_outside, config, keys, authority, gateway } = self;
+        let Hub { image, storage, replicas, has_members_outside, config, keys, authority, gateway } = self;
         let hub = json!({"config": config, "keys": keys, "authority": authority});
         let mut values =
             json!({"image": image, "replicas": replicas, "membersOutside": has_members_outside, "hub": hub});
+        if let Some(size) = storage {
+            values["storage"] = json!(size);
+        }
         if let Some(gateway) = gateway {
             values["gateway"] = json!(gateway);
         }
@@ -281,6 +297,7 @@ mod tests {
     fn manifests_are_whole_and_keys_are_never_replaced() {
         let mut hub = Hub {
             gateway: None,
+            storage: None,
             image: "registry.example/muster:1",
             replicas: 5,
             has_members_outside: false,

@@ -34,4 +34,13 @@ pub trait FileAccess {
     ) -> BoxFuture<'_, Result<(), BackendError>> {
         Box::pin(async { Ok(()) })
     }
+
+    /// Moves an ended pod's checkpoint folder to a new path of the agent, on the file system of its state.
+    fn collect_checkpoint(
+        &self,
+        _pod: PodId,
+        _into: std::path::PathBuf,
+    ) -> BoxFuture<'_, Result<(), BackendError>> {
+        Box::pin(async { Err(BackendError::NoExec("the pod has taken its folders with it".to_owned())) })
+    }
 }

@@ -38,6 +38,9 @@ pub struct TreeName {
     pub name: String,
     /// The size of its files.
     pub bytes: u64,
+    /// The folder of a copy in the member's dataset volume, if the agent has made one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sub_path: Option<String>,
 }
 
 /// A folder of a pod that the agent reads in place.

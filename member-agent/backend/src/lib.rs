@@ -34,9 +34,11 @@ mod pod;
 mod pod_data;
 pub mod port_variable;
 mod settings;
+mod site_volumes;
 mod streams;
 pub mod team_cache;
 mod variables;
+pub mod volumes;
 
 pub use documents::{DocumentKind, Documents, PodDocument};
 pub use error::{BackendError, RefusalReason};

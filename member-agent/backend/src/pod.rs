@@ -78,6 +78,7 @@ pub struct PodSpec {
     /// The job's working folder, setup script and outputs.
     pub files: Option<PodFiles>,
     pub gpu_access: GpuAccess,
+    pub volumes: crate::site_volumes::PodVolumes,
 }
 
 /// How a pod on this machine reaches its real GPUs.

@@ -11,4 +11,5 @@ pub struct SiteSettings {
     pub team_cache: TeamCache,
     /// Whether pods reach the hub, if the member's entry says so.
     pub hub_access: Option<bool>,
+    pub volumes: std::sync::Arc<[crate::volumes::SiteVolume]>,
 }

@@ -43,6 +43,7 @@ pub(crate) fn pod() -> PodSpec {
         given_labels: Vec::new(),
         files: None,
         gpu_access: muster_backend::GpuAccess::default(),
+        volumes: muster_backend::volumes::PodVolumes::default(),
     }
 }
 

@@ -21,6 +21,7 @@ use tokio_util::io::{ReaderStream, StreamReader, SyncIoBridge};
 use crate::api::calls::{Calls, Target, with_causes};
 use crate::files::stream::{self, Intake, Unreadable};
 use crate::files::{COMMAND, FolderCopy, KEEPER, LOADER, Source, staging};
+use crate::objects::datasets::SHARED_CHECKPOINT;
 use crate::streams::exec;
 use crate::wrapper::{WRAPPER, write_stand_in};
 
@@ -56,6 +57,9 @@ impl HelperCalls<'_> {
                 return push(self.open(LOADER, &["receive", &copy.name, access]).await?, folder.clone())
                     .await;
             }
+            // The copy fails in an older helper, or if the agent has removed its own. The Pod then fetches the tree.
+            Source::Stored(TreeName { sub_path: Some(_), .. })
+                if self.run(LOADER, &["stage", &copy.name, SHARED_CHECKPOINT]).await.is_ok() => {}
             Source::Stored(tree) => {
                 let agent = agent.ok_or_else(|| io::Error::other("the backend has no store"))?;
                 Box::pin(self.load_tree(&copy.name, tree, agent)).await?;

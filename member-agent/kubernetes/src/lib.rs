@@ -44,7 +44,7 @@ pub use api::leader_election::LeaderElection;
 pub use api::reader::ClusterReader;
 pub use backend::KubernetesBackend;
 pub use fencing::{FenceConfig, Fencing};
-pub use files::run_files_helper;
+pub use files::{moves_files, run_files_helper};
 pub use nodes::exporters::Exporter;
 pub use nodes::inventory::{ClusterNodes, Inventory};
 pub use nodes::notices::taint_node;

@@ -11,6 +11,7 @@ use crate::record::Record;
 
 /// An action for the driver. Actions run in order; persisted records are durable before the next action begins.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "a step returns few actions, and none is stored")]
 pub enum Action {
     /// Append to the journal and sync. A failure is fatal for the agent.
     Persist(Vec<Record>),

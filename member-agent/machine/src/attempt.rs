@@ -75,6 +75,8 @@ pub(crate) struct Attempt {
     pub(crate) faults: faults::Faults,
     /// The reason to report while a pod of an earlier attempt keeps its next pod from starting.
     pub(crate) blocked: Option<Waiting>,
+    /// When its last program ended, once it has promised to start no further pod.
+    pub(crate) freed_at: Option<TimeMs>,
     /// Whether the job was deleted, so its pods can be removed once they are dead.
     pub(crate) forget: bool,
 }
@@ -188,6 +190,7 @@ impl Attempt {
             has_exchanged: false,
             faults: faults::Faults::default(),
             blocked: None,
+            freed_at: None,
             forget: false,
         }
     }
@@ -337,6 +340,7 @@ impl Attempt {
             closed: self.closed.clone(),
             gpu_use: None,
             faults: self.reported_faults(),
+            freed_at: self.freed_at.filter(|_| self.ended().is_none()),
         }
     }
 

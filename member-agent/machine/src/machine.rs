@@ -2,6 +2,7 @@
 
 mod allocations;
 mod desired;
+mod freeing;
 mod hangs;
 mod leftovers;
 mod notices;
@@ -409,6 +410,7 @@ fn remove_stray(id: PodId, seen: &Observation, out: &mut Out) {
         Observation::Ended(_) | Observation::Refused { .. } => Action::RemovePod { pod: id },
         Observation::Running { .. }
         | Observation::Unready { .. }
+        | Observation::Storing { .. }
         | Observation::Unknown
         | Observation::Pending
         | Observation::Unplaced => {

@@ -36,6 +36,10 @@ pub struct Pod {
     pub state: PodState,
     /// Whether the pod is running and ready, according to its readiness probes if the backend runs them.
     pub is_ready: bool,
+    /// When its program exited with success, if its end waits for its files to be stored.
+    pub(crate) succeeded_at: Option<TimeMs>,
+    /// Whether such a pod has given up its GPUs and its place in the attempt.
+    pub is_freed: bool,
     /// The scheduler found no Node for the pod, so it never ran.
     pub(crate) is_unplaced: bool,
     /// The hub considers the attempt over and the pod's end is overdue, so later attempts do not wait for it.
@@ -170,6 +174,12 @@ pub enum Observation {
         /// When the pod started running.
         since: TimeMs,
     },
+    /// The pod has succeeded and none of its processes is left, but its end waits for its files to be stored.
+    Storing {
+        /// When the pod started running.
+        since: TimeMs,
+        finished: TimeMs,
+    },
     /// No process of the pod is left.
     Ended(PodEnd),
     /// The backend will never run this template: the job fails.
@@ -220,6 +230,8 @@ impl Pod {
             seen: record.created,
             state: PodState::Starting,
             is_ready: false,
+            succeeded_at: None,
+            is_freed: false,
             is_unplaced: false,
             is_abandoned: false,
             restarts: 0,
@@ -293,6 +305,11 @@ impl Pod {
             (_, Observation::Pending | Observation::Unplaced) => PodState::Starting,
             (_, Observation::Running { since } | Observation::Unready { since }) => {
                 PodState::Running { since: *since }
+            }
+            (_, Observation::Storing { since, finished }) => {
+                self.state = PodState::Running { since: *since };
+                self.seen = now;
+                return self.succeeded_at.replace(*finished).is_none();
             }
             (_, Observation::Ended(end)) => PodState::Ended(end.clone()),
             (_, Observation::Refused { message, .. }) => PodState::Ended(PodEnd {

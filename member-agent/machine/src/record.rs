@@ -35,6 +35,8 @@ pub enum Record {
     ChildFailed { epoch: Epoch, failure: ChildFailure },
     /// An attempt made no progress. Its `Ending` follows.
     Hung { epoch: Epoch, hang: AttemptFaults },
+    /// An attempt starts no further pod, so the hub may give its GPUs away. `at` is the end of its last program.
+    Freed { epoch: Epoch, at: muster_model::TimeMs },
     /// The outcome of an attempt was decided. Final.
     Ending { epoch: Epoch, ending: Ending },
     /// Every pod of an attempt is dead. Final.

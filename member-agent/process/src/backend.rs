@@ -373,6 +373,7 @@ impl Capacity for ProcessBackend {
             .with(Capability::Images, self.images.is_some())
             .with(Capability::Limits, self.limits.holds())
             .with(Capability::Isolation, is_isolated)
+            .with(Capability::OnlyImages, has_only_images)
             .with(Capability::NonRoot, is_isolated || !nix::unistd::geteuid().is_root())
             .with(Capability::LiveOutputs, true)
             .with(Capability::SharedRoot, self.root_teams.are_several())
@@ -403,6 +404,16 @@ impl FileAccess for ProcessBackend {
         let has_own_user = self.users.is_some();
         self.blocking(move |_| {
             files::collect(&Layout::of(&dir), &into, has_own_user).map_err(system("move the pod's outputs"))
+        })
+        .boxed()
+    }
+
+    fn collect_checkpoint(&self, pod: PodId, into: PathBuf) -> BoxFuture<'_, Result<(), BackendError>> {
+        let dir = self.folders.of(&pod);
+        let has_own_user = self.users.is_some();
+        self.blocking(move |_| {
+            files::collect_checkpoint(&Layout::of(&dir), &into, has_own_user)
+                .map_err(system("move the pod's checkpoint folder"))
         })
         .boxed()
     }

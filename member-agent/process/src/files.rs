@@ -1,6 +1,6 @@
 //! A process pod's working folder, setup script, outputs and checkpoint folder. `layout` says where they lie.
 
-use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown, symlink};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, lchown, symlink};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -183,6 +183,30 @@ pub(crate) fn collect(layout: &Layout, into: &Path, has_own_user: bool) -> io::R
         Ok(())
     })?;
     fs::rename(&outputs, into)
+}
+
+/// Moves an ended pod's checkpoint folder to the new path `into`. Only the agent can change it afterwards.
+pub(crate) fn collect_checkpoint(layout: &Layout, into: &Path, has_own_user: bool) -> io::Result<()> {
+    let path = PathBuf::from(fs::read_to_string(layout.pod().join(CHECKPOINT_NOTE))?);
+    let mut folder = layout.work();
+    // The pod may have put a link in the place of any folder on the way.
+    let take = |path: &Path, seen: &fs::Metadata| match (seen.is_dir(), has_own_user) {
+        (true, true) => take_folder(path, seen),
+        (true, false) => file_tree::allow(path, seen, 0o700),
+        (false, _) => Ok(()),
+    };
+    for part in path.iter().map(Some).chain([None]) {
+        let seen = fs::symlink_metadata(&folder)?;
+        if !seen.is_dir() {
+            return Err(io::Error::other("the checkpoint folder was replaced"));
+        }
+        take(&folder, &seen)?;
+        folder.extend(part);
+    }
+    file_tree::walk(&folder, take)?;
+    into.parent()
+        .map_or(Ok(()), |parent| fs::DirBuilder::new().recursive(true).mode(0o700).create(parent))?;
+    fs::rename(folder, into)
 }
 
 /// Gives a folder to root before it is read. Another pod of its user may hold it open, and could otherwise replace an entry

@@ -30,6 +30,7 @@ mod leftovers;
 mod limits;
 mod listeners;
 mod look;
+mod named_volumes;
 mod observation;
 mod own_command;
 mod own_inputs;

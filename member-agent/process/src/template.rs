@@ -171,6 +171,7 @@ fn container_plan(
 ) -> Result<ContainerPlan, BackendError> {
     let env = environment(pod, container, documents, machine.inherited)?;
     let mut mounts = volumes::mounts(spec, container, &env)?;
+    crate::named_volumes::redirect(pod, &mut mounts)?;
     mounts.extend(pod.data.iter().filter_map(volumes::model_mount));
     let has_image = machine.images.is_some();
     if has_image {

@@ -31,6 +31,7 @@ fn pod(spec: &Value) -> PodSpec {
         given_labels: Vec::new(),
         files: None,
         gpu_access: muster_backend::GpuAccess::default(),
+        volumes: muster_backend::volumes::PodVolumes::default(),
     }
 }
 

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::ffi::CString;
 use std::os::fd::RawFd;
 use std::os::unix::ffi::OsStrExt;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use muster_model::Surroundings;
@@ -21,7 +21,7 @@ use nix::errno::Errno;
 use nix::libc;
 
 use crate::spec::{ContainerSpec, MountSpec, ROOT_FOLDER};
-use crate::volumes::folder_of;
+use crate::volumes::{deepest_existing, enter_named, folder_of};
 
 /// The most entries of a folder that is replaced by one in memory.
 const MAX_ENTRIES: usize = 4_096;
@@ -235,7 +235,7 @@ impl Planner {
         if self.is_below_mount(working_dir) {
             self.make_below_mount(working_dir, true)?;
         }
-        for target in targets.iter().filter(|target| target.spec.read_only) {
+        for target in targets.iter().filter(|target| target.spec.read_only && !is_named(target.spec)) {
             let at = self.inside(&target.path())?;
             self.steps.push(Step::ReadOnly(at));
         }
@@ -253,7 +253,9 @@ impl Planner {
     fn look_up<'a>(&mut self, pod: &Path, spec: &'a MountSpec) -> io::Result<Target<'a>> {
         let volume = pod.join(folder_of(&spec.volume));
         let source = volume.join(&spec.sub_path);
-        if !source.exists() {
+        if is_named(spec) {
+            enter_named(&volume, &source)?;
+        } else if !source.exists() {
             // Create a missing subPath as a folder, as the kubelet does.
             fs::create_dir_all(&source)?;
         }
@@ -321,7 +323,11 @@ impl Planner {
             self.make(&target.existing, &target.missing, target.is_folder)?;
         }
         let at = self.inside(&path)?;
-        self.steps.push(Step::Bind { from: c_path(&target.source)?, at });
+        self.steps.push(Step::Bind { from: c_path(&target.source)?, at: at.clone() });
+        // Doing this at once keeps new folders out of the storage, and leaves later mounts within it writable.
+        if target.spec.read_only && is_named(target.spec) {
+            self.steps.push(Step::ReadOnly(at));
+        }
         self.mounted.push(path);
         Ok(())
     }
@@ -367,24 +373,9 @@ impl Target<'_> {
     }
 }
 
-/// The part of `path` that exists, without symbolic links, and the rest. Links are followed here, since an absolute one
-/// would lead out of a tree that is still being put together.
-fn deepest_existing(path: &Path) -> io::Result<(PathBuf, PathBuf)> {
-    let normal: PathBuf = path.components().filter(|part| !matches!(part, Component::CurDir)).collect();
-    let mut missing: Vec<&std::ffi::OsStr> = Vec::new();
-    let mut existing = normal.as_path();
-    loop {
-        match existing.canonicalize() {
-            Ok(real) => return Ok((real, missing.iter().rev().collect())),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(error) => return Err(error),
-        }
-        let (Some(parent), Some(name)) = (existing.parent(), existing.file_name()) else {
-            return Err(io::ErrorKind::NotFound.into());
-        };
-        missing.push(name);
-        existing = parent;
-    }
+/// A named volume has its absolute path as its name.
+fn is_named(spec: &MountSpec) -> bool {
+    Path::new(&spec.volume).is_absolute()
 }
 
 fn c_path(path: &Path) -> io::Result<CString> {

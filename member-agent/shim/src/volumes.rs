@@ -9,9 +9,9 @@
 //! In-memory volumes vanish with the namespace however the shim ends, so they need no wiping.
 
 use std::fs::{self, OpenOptions};
-use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::io::{self, Write};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
+use std::path::{Component, Path, PathBuf};
 
 use nix::mount::{MsFlags, mount};
 
@@ -40,7 +40,51 @@ pub fn prepare(spec: &ShimSpec, confidential: &Confidential) -> Result<(), ShimE
     Ok(())
 }
 
-/// Where a volume is, inside the pod's folder.
+/// Checks that a `subPath` stays within a named volume, and creates it with the volume's owner and mode, as a kubelet does.
+pub(crate) fn enter_named(volume: &Path, source: &Path) -> io::Result<()> {
+    // An empty folder in place of storage that is not mounted would take the job's files.
+    let missing =
+        |error| io::Error::other(format!("the volume at {} is not here: {error}", volume.display()));
+    let root = volume.canonicalize().map_err(missing)?;
+    let (mut folder, rest) = deepest_existing(source)?;
+    if !folder.starts_with(&root) {
+        return Err(io::Error::other(format!("{} leads out of its volume", source.display())));
+    }
+    let like = root.metadata()?;
+    for part in &rest {
+        folder.push(part);
+        match fs::create_dir(&folder) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists && folder.is_dir() => continue,
+            created => created?,
+        }
+        let opened = OpenOptions::new().read(true).custom_flags(nix::libc::O_NOFOLLOW).open(&folder)?;
+        let _only_root_may = fchown(&opened, Some(like.uid()), Some(like.gid()));
+        opened.set_permissions(like.permissions())?;
+    }
+    Ok(())
+}
+
+/// The part of `path` that exists, without symbolic links, and the rest. Links are followed here, since an absolute one
+/// would lead out of a tree that is still being put together.
+pub(crate) fn deepest_existing(path: &Path) -> io::Result<(PathBuf, PathBuf)> {
+    let normal: PathBuf = path.components().filter(|part| !matches!(part, Component::CurDir)).collect();
+    let mut missing: Vec<&std::ffi::OsStr> = Vec::new();
+    let mut existing = normal.as_path();
+    loop {
+        match existing.canonicalize() {
+            Ok(real) => return Ok((real, missing.iter().rev().collect())),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) => return Err(error),
+        }
+        let (Some(parent), Some(name)) = (existing.parent(), existing.file_name()) else {
+            return Err(io::ErrorKind::NotFound.into());
+        };
+        missing.push(name);
+        existing = parent;
+    }
+}
+
+/// Where a volume is, inside the pod's folder. A named volume has its absolute path as its name.
 pub fn folder_of(volume: &str) -> PathBuf {
     Path::new(VOLUMES_FOLDER).join(volume)
 }

@@ -388,6 +388,10 @@ impl FileAccess for SlurmBackend {
     fn collect_outputs(&self, pod: PodId, into: PathBuf) -> BoxFuture<'_, Result<(), BackendError>> {
         self.staging.collect_outputs(pod, into)
     }
+
+    fn collect_checkpoint(&self, pod: PodId, into: PathBuf) -> BoxFuture<'_, Result<(), BackendError>> {
+        self.staging.collect_checkpoint(pod, into)
+    }
 }
 
 impl StreamAccess for SlurmBackend {

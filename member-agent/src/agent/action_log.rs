@@ -69,6 +69,7 @@ fn log_record(record: &Record, cause: &str) {
         }
         Record::Seen { epoch, .. } => log_attempt("record epoch", *epoch, cause),
         Record::ChildFailed { epoch, .. } => log_attempt("record failed child job", *epoch, cause),
+        Record::Freed { epoch, .. } => log_attempt("record that the GPUs are free", *epoch, cause),
         Record::Hung { epoch, .. } => log_attempt("record hang", *epoch, cause),
         Record::Ending { epoch, .. } => log_attempt("record that the attempt is ending", *epoch, cause),
         Record::Ended { epoch, .. } => log_attempt("record end of attempt", *epoch, cause),

@@ -9,8 +9,8 @@ use futures::future::{BoxFuture, OptionFuture};
 use muster_backend as backend;
 use muster_backend::{Backend, ContainerState, ContainerStatus, FileAgent, ObservedPod, observation};
 use muster_files::RemoteTree;
-use muster_member_machine::{Input, Note, Observation, Phase, PodEnd, PodId, PodStart, PodStop};
-use muster_model::{DurationMs, EventSeverity};
+use muster_member_machine::{EndReason, Input, Note, Observation, Phase, PodEnd, PodId, PodStart, PodStop};
+use muster_model::{Capability, DurationMs, EventSeverity};
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -107,7 +107,8 @@ impl Files {
         let state = std::path::absolute(&config.state).unwrap_or_else(|_| config.state.clone());
         let trees = Trees::new(cache, store.clone());
         let outputs = Outputs::new(&state, backend.clone(), store.clone(), trees.clone(), events.clone());
-        let checkpoints = Checkpoints::new(&state, backend, store, outputs.keeper(), events.clone());
+        let checkpoints =
+            Checkpoints::new(config, backend, store, trees.clone(), outputs.keeper(), events.clone());
         Files {
             trees,
             outputs,
@@ -220,7 +221,8 @@ impl Agent {
         self.files.checkpoints.observe(pod, &seen);
         match seen {
             Observation::Ended(end) if self.hold_end(pod, &end, &found.containers) => {
-                Observation::Unready { since: end.started.unwrap_or(end.finished) }
+                let since = end.started.unwrap_or(end.finished);
+                self.storing(&end).unwrap_or(Observation::Unready { since })
             }
             seen => seen,
         }
@@ -241,7 +243,21 @@ impl Agent {
     pub(super) fn take_end(&mut self, pod: PodId, end: PodEnd) -> anyhow::Result<()> {
         self.files.exits.remove(&pod);
         let containers = self.details.get(&pod).map(|detail| detail.containers.clone()).unwrap_or_default();
-        if self.hold_end(pod, &end, &containers) { Ok(()) } else { self.end_pod(pod, end) }
+        if !self.hold_end(pod, &end, &containers) {
+            return self.end_pod(pod, end);
+        }
+        self.storing(&end).map_or(Ok(()), |seen| self.step(Input::PodChanged { pod, seen }))
+    }
+
+    /// Returns the observation that frees the GPUs of a pod whose end is held. A failed pod keeps them for its retry, and a
+    /// Pod on a cluster has sent its large files before its end.
+    fn storing(&self, end: &PodEnd) -> Option<Observation> {
+        let may_free =
+            end.reason == EndReason::Completed && !self.backend.capabilities().has(Capability::NodeControl);
+        may_free.then(|| Observation::Storing {
+            since: end.started.unwrap_or(end.finished),
+            finished: end.finished,
+        })
     }
 
     /// Stops a pod. A fence also ends the wait for its outputs.

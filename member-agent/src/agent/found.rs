@@ -61,6 +61,7 @@ pub(super) async fn found(
     let of_machine = capacity(member, incarnation, entry, &gpus, backend.can_fence());
     let mut known = backend.describe(of_machine).await?;
     known.file_support.disk = disk(data, config).into();
+    known.file_support.volumes = config.settings.site.volumes.iter().map(|it| it.offer.clone()).collect();
     if let Some(limit) = &mut known.file_support.pod_copy_mib {
         *limit = (cache_bytes(data, config) >> 20).min(*limit);
     }

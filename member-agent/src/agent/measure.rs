@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use muster_backend::ContainerState;
 use muster_member_machine::{PodState, PodView};
-use muster_model::{DesiredAttempt, DurationMs, Epoch, GpuUse, ReportedState, ToHub, annotation};
+use muster_model::{Capability, DesiredAttempt, DurationMs, Epoch, GpuUse, ReportedState, ToHub, annotation};
 use muster_pod::Template;
 use muster_proto::federation::MemberMessage;
 use parking_lot::Mutex;
@@ -28,6 +28,8 @@ pub(super) struct Measuring {
     file: Arc<Mutex<TotalsFile>>,
     interval: DurationMs,
     due_ms: u64,
+    /// The time up to which the waits for files are counted.
+    counted_ms: u64,
     is_sampling: bool,
     rounds: mpsc::Sender<Round>,
     _sampler: AbortOnDropHandle<()>,
@@ -55,6 +57,7 @@ impl Measuring {
             file: Arc::new(Mutex::new(file)),
             interval,
             due_ms: 0,
+            counted_ms: now().boot_ms,
             is_sampling: false,
             rounds,
             _sampler: AbortOnDropHandle::new(sampler),
@@ -70,7 +73,8 @@ impl Measuring {
         };
         for report in reports.iter_mut().filter(|report| matches!(report.state, ReportedState::Ended { .. }))
         {
-            let totals = self.meter.totals().get(&report.epoch).filter(|totals| totals.measured_gpu_ms > 0);
+            let totals = self.meter.totals().get(&report.epoch);
+            let totals = totals.filter(|totals| totals.measured_gpu_ms > 0 || totals.waited_gpu_ms.is_set());
             report.gpu_use = totals.copied().map(Box::new);
         }
         message
@@ -104,6 +108,7 @@ impl Agent {
     /// Updates the metrics, and starts a sample if one is due and the last one has finished.
     pub(super) fn measure(&mut self) {
         let now_ms = now().boot_ms;
+        self.count_waits(now_ms);
         self.measuring.metrics.set_connected(self.outbox.is_some());
         self.measuring.metrics.set_obstacle(if self.outbox.is_some() {
             &self.capacity.trouble
@@ -123,6 +128,25 @@ impl Agent {
         let is_on_time = now_ms - measuring.due_ms < measuring.interval.0 / 2;
         let from_ms = if is_on_time { measuring.due_ms } else { now_ms };
         measuring.due_ms = from_ms + measuring.interval.0;
+    }
+
+    /// Counts the time since the last tick for each pod that holds GPUs while its files move.
+    fn count_waits(&mut self, now_ms: u64) {
+        let elapsed_ms = now_ms - std::mem::replace(&mut self.measuring.counted_ms, now_ms);
+        let capabilities = self.backend.capabilities();
+        // Files move before and after an allocation of a Slurm site.
+        if !capabilities.has(Capability::Files) || capabilities.has(Capability::OwnQueue) {
+            return;
+        }
+        for view in self.machine.live_pods().filter(|view| !view.pod.gpus.is_empty() && !view.pod.is_freed) {
+            let is_waiting =
+                self.files.is_storing(view.id) || self.details.get(&view.id).is_some_and(waits_for_files);
+            if is_waiting {
+                let set = view.attempt.spec.child_of(view.pod.index).map_or(0, |(child, _)| child.set);
+                let gpu_milli = view.attempt.requests.get(set).map_or(0, |request| request.gpu_milli);
+                self.measuring.meter.add_wait(view.id.epoch, gpu_milli * elapsed_ms / 1000);
+            }
+        }
     }
 
     pub(super) fn take_sample(&mut self, round: &Round, readings: &Readings) {
@@ -156,7 +180,7 @@ impl Agent {
         let clock = now();
         let mut round = Round { at_ms: clock.boot_ms, attempts: BTreeMap::new(), holders: Vec::new() };
         let no_detail = PodDetail::default();
-        for view in self.machine.live_pods().filter(|view| has_gpus(view.attempt)) {
+        for view in self.machine.live_pods().filter(|view| has_gpus(view.attempt) && !view.pod.is_freed) {
             let detail = self.details.get(&view.id).unwrap_or(&no_detail);
             let since = |start_ms: u64| DurationMs(clock.real_ms.saturating_sub(start_ms));
             let running_for = last_start_ms(&view, detail).map(since);
@@ -214,4 +238,10 @@ fn script(view: &PodView<'_>) -> Option<String> {
     }
     let template = template(view.attempt, view.pod.index)?;
     Template::new(&template).annotation(annotation::SIMULATED_GPU_ACTIVITY).map(str::to_owned)
+}
+
+fn waits_for_files(detail: &PodDetail) -> bool {
+    let lacks_files =
+        detail.waits_for.as_ref().is_some_and(|(reason, _)| reason == crate::mirror::DATA_MISSING);
+    lacks_files || muster_backend_kubernetes::moves_files(&detail.containers)
 }

@@ -8,6 +8,7 @@
 //! `formats` has the table of trainers. It, `echo`, `merge`, `saves`, `parts` and `judge` are pure. A restarted agent
 //! needs only to know what each pod restored, which is on disk.
 
+mod download;
 mod echo;
 #[cfg(test)]
 mod echo_tests;

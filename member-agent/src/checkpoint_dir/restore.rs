@@ -10,11 +10,12 @@ use muster_api::checkpoints::CheckpointSlot;
 use muster_api::files::{CheckpointItem, CheckpointList};
 use muster_backend::{Capability, Restore, TreeName};
 use muster_files::live::Draft;
-use muster_files::{Error, download_exactly};
+use muster_files::{Error, RemoteTree};
 use muster_member_machine::PodId;
-use muster_model::EventSeverity;
+use muster_model::{ContentDigest, EventSeverity};
 use muster_shim::file_tree::blocking;
 
+use super::download;
 use super::merge::Contents;
 use super::slot::Slot;
 use crate::events::News;
@@ -24,8 +25,6 @@ use crate::mirror::DATA_MISSING;
 const ROOT: &str = "root";
 /// The file with its entries.
 const ENTRIES: &str = "entries";
-/// The folder of the download.
-const FILES: &str = "files";
 const ASK_AGAIN: Duration = Duration::from_secs(1);
 
 /// Returns the content of a pod's checkpoint folder. It waits for the store, because a start from zero would soon
@@ -60,7 +59,10 @@ pub(super) fn restored_contents(folder: &Path) -> Result<Contents, Error> {
 }
 
 async fn fetch_first(slot: &Slot, pod: PodId, items: &[CheckpointItem]) -> Result<Restore, Error> {
-    let Some(item) = items.first() else { return Ok(Restore::Nothing) };
+    let Some(item) = items.first() else {
+        slot.downloads.waiting.lock().remove(&pod);
+        return Ok(Restore::Nothing);
+    };
     let folder = slot.shared.folder_of(pod);
     tracing::debug!(epoch = pod.epoch.0, serial = pod.serial, root = item.tree.root, "restore checkpoint");
     // The root comes first, so that the pod's retry avoids a checkpoint that cannot be read.
@@ -69,12 +71,12 @@ async fn fetch_first(slot: &Slot, pod: PodId, items: &[CheckpointItem]) -> Resul
     let manifest = tree.manifest().await?;
     write(&folder, ENTRIES, Draft { entries: manifest.entries().to_vec(), packs: Vec::new() }.encode())
         .await?;
+    let root = manifest.root();
     let restore = if slot.shared.backend.capabilities().has(Capability::DirectFiles) {
-        Restore::Tree(TreeName { name: item.tree.name.clone(), bytes: manifest.bytes() })
+        let sub_path = Box::pin(copy_in_volume(slot, &tree, root)).await;
+        Restore::Tree(TreeName { name: item.tree.name.clone(), bytes: manifest.bytes(), sub_path })
     } else {
-        let _turn = slot.shared.turns.acquire().await;
-        download_exactly(&tree, manifest, &folder.join(FILES), &|_| {}).await?;
-        Restore::Folder(folder.join(FILES))
+        Restore::Folder(Box::pin(download::fetch(slot, pod, &tree, manifest, root)).await?)
     };
     let message = format!("Resuming from the checkpoint of {}", item.written);
     if items
@@ -87,6 +89,24 @@ async fn fetch_first(slot: &Slot, pod: PodId, items: &[CheckpointItem]) -> Resul
         slot.note(EventSeverity::Normal, "Resuming", message);
     }
     Ok(restore)
+}
+
+/// Brings a gang's checkpoint into the cluster's dataset volume, and returns its folder there. Without that, each Pod fetches it.
+async fn copy_in_volume(slot: &Slot, tree: &RemoteTree, root: ContentDigest) -> Option<String> {
+    if !slot.shared.has_dataset_volume || slot.size() == 1 {
+        return None;
+    }
+    let attempt = &slot.attempt;
+    match slot.shared.trees.fetch_checkpoint(&attempt.job.namespace, root, tree, attempt.epoch).await {
+        Ok(sub_path) => Some(sub_path.to_string_lossy().into_owned()),
+        Err(reason) => {
+            let message = format!(
+                "Each Pod fetches the checkpoint, because the dataset volume cannot hold it: {reason}"
+            );
+            slot.note(EventSeverity::Warning, "CheckpointNotShared", message);
+            None
+        }
+    }
 }
 
 /// A Pod outlives its agent's machine, so the file is synced.

@@ -13,6 +13,7 @@ use muster_shim::stopping::KILLED;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
+use super::download;
 use super::judge::{Evidence, Obstacle};
 use super::merge::{Contents, Held};
 use super::restore::restored_root;
@@ -99,6 +100,7 @@ impl Saver {
                 Box::pin(self.finish(&pods)).await;
             } else if let Some((pod, end)) = first_end(&pods) {
                 self.report_end(pod, &pods[&pod], end).await;
+                self.keep_folder(pod, &pods[&pod]).await;
                 self.roster.send_modify(|roster| drop(roster.remove(&pod)));
             } else if !pods.values().any(is_running) {
                 let _never_closed = changes.changed().await;
@@ -216,6 +218,14 @@ impl Saver {
         self.slot
             .report(CheckpointReport { has_succeeded: Some(false), suspect, ..CheckpointReport::default() })
             .await;
+    }
+
+    /// Keeps the folder of a pod whose work goes on, under the root of the checkpoint that its successor will ask for.
+    async fn keep_folder(&self, pod: PodId, writer: &Writer) {
+        let root = self.uploader.root.clone().or_else(|| restored_root(&self.slot.shared.folder_of(pod)));
+        if let Some(root) = root.and_then(|root| root.parse().ok()).filter(|_| !writer.has_succeeded()) {
+            Box::pin(download::keep_folder(&self.slot, pod, writer.id.clone(), root)).await;
+        }
     }
 
     async fn report_if_overdue(&mut self) {

@@ -1,5 +1,6 @@
 //! One slot of an attempt, and its ways to the hub and to its pods.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,9 +10,10 @@ use muster_api::common::Success;
 use muster_backend::Backend;
 use muster_files::Client;
 use muster_member_machine::PodId;
-use muster_model::{CheckpointDir, DesiredAttempt, EventSeverity, result_path};
+use muster_model::{CheckpointDir, ContentDigest, DesiredAttempt, EventSeverity, result_path};
 use tokio::sync::Semaphore;
 
+use crate::data::Trees;
 use crate::events::Events;
 use crate::outputs::Keeper;
 use crate::store::Store;
@@ -25,12 +27,24 @@ const REPORT_LIMIT: Duration = Duration::from_secs(5);
 pub(super) struct Shared {
     pub backend: Arc<dyn Backend>,
     pub store: Store,
+    pub trees: Trees,
+    /// Whether the Pods of a cluster can read the agent's cache.
+    pub has_dataset_volume: bool,
     pub keeper: Keeper,
     pub events: Events,
     /// The folder with each pod's record and download.
     pub folder: PathBuf,
     /// Limits the transfers, each of which holds some packs in memory.
     pub turns: Semaphore,
+}
+
+/// The restores of one slot's pods.
+#[derive(Default)]
+pub(super) struct Downloads {
+    /// The pods that have not got their checkpoint yet.
+    pub waiting: parking_lot::Mutex<BTreeSet<PodId>>,
+    /// The pods for which a peer has made a copy, with its root. It is locked during a download.
+    pub copied: tokio::sync::Mutex<BTreeMap<PodId, ContentDigest>>,
 }
 
 #[derive(Clone)]
@@ -43,6 +57,7 @@ pub(super) struct Slot {
     pub index: Option<u32>,
     /// Each upload holds it for reading.
     pub sending: Arc<tokio::sync::RwLock<()>>,
+    pub downloads: Arc<Downloads>,
 }
 
 impl Shared {

@@ -1,7 +1,7 @@
 //! Follows the member's pods that have a checkpoint folder, and runs one saver for each slot.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,6 +20,8 @@ use super::restore::restore;
 use super::roster::{Life, Roster, Writer};
 use super::saver::Saver;
 use super::slot::{Shared, Slot};
+use crate::config::AgentConfig;
+use crate::data::{Trees, User};
 use crate::events::Events;
 use crate::outputs::Keeper;
 use crate::pods::{Restoring, backend_id};
@@ -48,16 +50,20 @@ struct Group {
 
 impl Checkpoints {
     pub fn new(
-        state: &Path,
+        config: &AgentConfig,
         backend: Arc<dyn Backend>,
         store: Store,
+        trees: Trees,
         keeper: Keeper,
         events: Events,
     ) -> Checkpoints {
         let is_direct = backend.capabilities().has(Capability::DirectFiles);
         let turns = Semaphore::new(if is_direct { POD_TRANSFERS_MAX } else { OWN_TRANSFERS_MAX });
+        let state = std::path::absolute(&config.state).unwrap_or_else(|_| config.state.clone());
+        let folder = state.join("checkpoints");
+        let has_dataset_volume = config.settings.kubernetes.dataset_volume.is_some();
         let shared =
-            Arc::new(Shared { backend, store, keeper, events, folder: state.join("checkpoints"), turns });
+            Arc::new(Shared { backend, store, trees, has_dataset_volume, keeper, events, folder, turns });
         Checkpoints { shared, groups: BTreeMap::new(), pods: BTreeMap::new() }
     }
 
@@ -72,7 +78,9 @@ impl Checkpoints {
     /// Follows a new pod, and returns the search for its checkpoint. `None` if it has no checkpoint folder.
     pub fn start(&mut self, view: &PodView<'_>) -> Option<Restoring> {
         self.follow(view);
-        Some(restore(self.group(view.id)?.slot.clone(), view.id).boxed())
+        let slot = self.group(view.id)?.slot.clone();
+        slot.downloads.waiting.lock().insert(view.id);
+        Some(restore(slot, view.id).boxed())
     }
 
     pub fn observe(&self, pod: PodId, seen: &Observation) {
@@ -124,10 +132,16 @@ impl Checkpoints {
     /// Forgets a pod whose end the machine has seen.
     pub fn forget(&mut self, pod: PodId) {
         let Some(id) = self.pods.remove(&pod) else { return };
+        let group = self.groups.get(&id);
+        // A peer that makes a copy for the pod from now on deletes it again.
+        if let Some(group) = group {
+            group.slot.downloads.waiting.lock().remove(&pod);
+        }
         delete(self.shared.folder_of(pod));
-        let Some(group) = self.groups.get(&id) else { return };
+        let Some(group) = group else { return };
         group.roster.send_modify(|roster| drop(roster.remove(&pod)));
         if group.roster.borrow().is_empty() {
+            self.shared.trees.cache.need(User::Gang(pod.epoch), BTreeSet::new());
             self.groups.remove(&id);
         }
     }
@@ -143,6 +157,7 @@ impl Checkpoints {
                 attempt: view.attempt.clone(),
                 settings: settings.clone(),
                 sending: Arc::default(),
+                downloads: Arc::default(),
                 number,
                 index,
             };

@@ -37,7 +37,7 @@ pub(super) struct Uploader {
     folders: Folders,
     probes: Probes,
     /// The root of the last checkpoint that was stored or restored.
-    root: Option<String>,
+    pub root: Option<String>,
     /// The packs of the last checkpoint's runs, whose files need not be read again.
     known: Packs,
     /// The pods that have written a file.

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
-use muster_model::{ContentDigest, JobInput, mutant};
+use muster_model::{ContentDigest, Epoch, JobInput, mutant};
 use muster_shim::file_tree;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -29,6 +29,8 @@ pub(crate) struct Item {
 pub(crate) enum User {
     Attempts,
     Transfers,
+    /// The Pods of this attempt, which copy a checkpoint.
+    Gang(Epoch),
 }
 
 /// The cache of one member. Clones share it.
@@ -86,7 +88,17 @@ impl Cache {
             state.entries.sort_by_key(|entry| before.contains(&entry.item) && !items.contains(&entry.item));
             state.is_saved &= state.entries.is_empty();
         }
-        state.needs.insert(user, items);
+        if !items.is_empty() {
+            state.needs.insert(user, items);
+        }
+    }
+
+    /// Takes a copy off the list, and moves what it has in the staging folder to `to`. It blocks.
+    pub(super) fn take_staged(&self, item: &Item, to: &Path) -> io::Result<()> {
+        let mut state = self.state.lock();
+        state.entries.retain(|entry| entry.item != *item);
+        state.is_saved = false;
+        fs::rename(self.root.incoming(&item.id), to)
     }
 
     /// Makes room for a copy and lists it, or says why it does not fit. It blocks.
@@ -202,7 +214,7 @@ impl Cache {
     }
 }
 
-fn free_bytes(path: &Path) -> Result<u64, String> {
+pub(super) fn free_bytes(path: &Path) -> Result<u64, String> {
     let found = nix::sys::statvfs::statvfs(path).map_err(|error| format!("{}: {error}", path.display()))?;
     Ok(found.blocks_available().saturating_mul(found.fragment_size()))
 }

@@ -14,6 +14,7 @@ const MANIFESTS: &str = ".manifests";
 const INCOMING: &str = ".incoming";
 const WRITING: &str = ".writing";
 const WORKDIRS: &str = ".workdirs";
+const CHECKPOINTS: &str = ".checkpoints";
 
 /// The folder of datasets of one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,11 +45,16 @@ impl DataId {
         DataId { namespace: WORKDIRS.to_owned(), name: namespace.to_owned(), version: digest.to_string() }
     }
 
+    /// So does a checkpoint.
+    pub(crate) fn of_checkpoint(namespace: &str, root: ContentDigest) -> DataId {
+        DataId { namespace: CHECKPOINTS.to_owned(), name: namespace.to_owned(), version: root.to_string() }
+    }
+
     pub(crate) fn is_workdir(&self) -> bool {
         self.namespace == WORKDIRS
     }
 
-    fn below(&self, root: &Path) -> PathBuf {
+    pub(super) fn below(&self, root: &Path) -> PathBuf {
         root.join(&self.namespace).join(&self.name).join(&self.version)
     }
 }

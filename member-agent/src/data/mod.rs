@@ -5,6 +5,8 @@
 //!  STATE/datasets/.manifests/NAMESPACE/NAME/VERSION/DIGEST       manifests, or receipts for copies of trees
 //!  STATE/datasets/.incoming/NAMESPACE/NAME/VERSION/              a transfer under way, or cut off
 //!  STATE/datasets/.workdirs/NAMESPACE/DIGEST/                    working folders
+//!  STATE/datasets/.checkpoints/NAMESPACE/ROOT/                   a gang's checkpoint, for a cluster's dataset volume
+//!  STATE/datasets/.incoming/.checkpoints/NAMESPACE/ROOT/         the checkpoint folders that interrupted pods have left
 //!  STATE/datasets/.cache.json                                    the copies that the agent may remove
 //!
 //!  hub --orders--> Datasets --one task each--> Fetch (pure) --read, hash, store--> .incoming --rename--> files
@@ -16,6 +18,7 @@
 //! steps, and this module does the file I/O. All other transfers go through the hub's store, in `trees`.
 
 mod cache;
+mod checkpoints;
 mod datasets;
 mod disk;
 mod fetcher;

@@ -15,11 +15,11 @@ use std::time::Duration;
 use futures::FutureExt;
 use muster_api::files::UploadRequest;
 use muster_files::{Error, Manifest, Progress, ReadPacks, Report, Rules, Scan, download_exactly};
-use muster_model::{ContentDigest, DataUse, HeldCopy, mutant};
+use muster_model::{ContentDigest, DataUse, Epoch, HeldCopy, mutant};
 use muster_shim::file_tree::{self, blocking};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
-use super::cache::{Cache, Item};
+use super::cache::{Cache, Item, User};
 use super::folder::DataId;
 use super::own_outputs::{Unreported, link_files};
 use super::partial;
@@ -76,6 +76,27 @@ impl Trees {
         };
         let arrival = Arrival { cache: self.cache.clone(), id, digest, root: digest };
         arrival.fetch(&tree, &|_| {}).boxed().await.map(drop)
+    }
+
+    /// Fetches a checkpoint, once for all Pods that copy it from the cluster's dataset volume. Returns its folder there.
+    pub(crate) async fn fetch_checkpoint(
+        &self,
+        namespace: &str,
+        root: ContentDigest,
+        tree: &dyn ReadPacks,
+        epoch: Epoch,
+    ) -> Result<PathBuf, String> {
+        let id = DataId::of_checkpoint(namespace, root);
+        self.cache.need(User::Gang(epoch), [Item::new(&id, root)].into());
+        let _turn = self.turn(&id).await;
+        let sub_path = id.below(Path::new(""));
+        if !self.cache.root().files(&id).is_dir() {
+            Arrival { cache: self.cache.clone(), id, digest: root, root }
+                .fetch(tree, &|_| {})
+                .boxed()
+                .await?;
+        }
+        Ok(sub_path)
     }
 
     /// Fetches a dataset. It waits for the tree until it is dropped, because the source may still be uploading.
@@ -139,7 +160,7 @@ impl Trees {
         Ok(())
     }
 
-    async fn turn(&self, id: &DataId) -> OwnedMutexGuard<()> {
+    pub(super) async fn turn(&self, id: &DataId) -> OwnedMutexGuard<()> {
         let turn = {
             let mut turns = self.turns.lock();
             turns.retain(|_, turn| turn.strong_count() > 0);

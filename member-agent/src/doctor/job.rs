@@ -44,6 +44,7 @@ pub(super) fn pod(namespace: &str, node: String, image: &str) -> PodSpec {
         given_labels: Vec::new(),
         files: None,
         gpu_access: GpuAccess::default(),
+        volumes: muster_backend::volumes::PodVolumes::default(),
     }
 }
 

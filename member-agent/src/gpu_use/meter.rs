@@ -40,6 +40,11 @@ impl Meter {
         self.totals.retain(|epoch, _| is_needed(*epoch));
     }
 
+    /// Adds GPU time that an attempt held while its files moved.
+    pub(crate) fn add_wait(&mut self, epoch: Epoch, gpu_ms: u64) {
+        *self.totals.entry(epoch).or_default().waited_gpu_ms += gpu_ms;
+    }
+
     /// Adds one sample.
     pub(crate) fn add(&mut self, round: &Round, readings: &Readings) {
         let elapsed = self.watched_until(round.at_ms);

@@ -87,6 +87,7 @@ fn totals_count_known_samples_by_the_size_of_the_request() {
         idle_gpu_ms: 15_000,
         peak_memory_bytes: 7,
         is_simulated: false,
+        waited_gpu_ms: muster_model::Added(0),
     };
     assert_eq!(totals, expected);
 }

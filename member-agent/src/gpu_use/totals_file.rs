@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use muster_model::{Epoch, UseTotals};
+use muster_model::{Added, Epoch, UseTotals};
 use muster_shim::durable::{self, Durability};
 use serde::{Deserialize, Serialize};
 
@@ -32,7 +32,13 @@ struct StoredTotals {
     idle_gpu_ms: u64,
     peak_memory_bytes: u64,
     is_simulated: bool,
+    #[serde(default, with = "StoredWait")]
+    waited_gpu_ms: Added<u64>,
 }
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Added<u64>")]
+struct StoredWait(u64);
 
 impl TotalsFile {
     /// Reads the file. A damaged one counts as empty.

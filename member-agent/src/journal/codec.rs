@@ -13,7 +13,7 @@ use prost::{Message, Oneof};
 
 #[derive(Clone, PartialEq, Message)]
 struct Stored {
-    #[prost(oneof = "Body", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 120, 460")]
+    #[prost(oneof = "Body", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 120, 460, 730")]
     body: Option<Body>,
 }
 
@@ -41,6 +41,16 @@ enum Body {
     ChildFailed(StoredChildFailure),
     #[prost(message, tag = "460")]
     Hung(StoredHang),
+    #[prost(message, tag = "730")]
+    Freed(StoredFreed),
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct StoredFreed {
+    #[prost(uint64, tag = "1")]
+    epoch: u64,
+    #[prost(uint64, tag = "2")]
+    at_ms: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -231,6 +241,7 @@ pub(crate) fn encode(record: &Record) -> Vec<u8> {
         Record::Hung { epoch, hang } => {
             Body::Hung(StoredHang { epoch: epoch.0, hang: Some(faults_form(hang)) })
         }
+        Record::Freed { epoch, at } => Body::Freed(StoredFreed { epoch: epoch.0, at_ms: at.0 }),
         Record::Taken { epoch } => Body::Taken(epoch.0),
         Record::Forgotten { epoch } => Body::Forgotten(epoch.0),
     };
@@ -290,6 +301,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Record, String> {
                 outcome: load_outcome(ended)?,
             },
         },
+        Body::Freed(freed) => Record::Freed { epoch: Epoch(freed.epoch), at: TimeMs(freed.at_ms) },
         Body::Taken(epoch) => Record::Taken { epoch: Epoch(epoch) },
         Body::Forgotten(epoch) => Record::Forgotten { epoch: Epoch(epoch) },
     })
@@ -420,6 +432,7 @@ mod tests {
                 gpus: vec![0, 7],
                 created: seen,
             }),
+            Record::Freed { epoch, at: TimeMs(7) },
             Record::Taken { epoch },
             Record::Forgotten { epoch },
             Record::ChildFailed { epoch, failure: ChildFailure { child: 3, why: why.clone(), seen } },

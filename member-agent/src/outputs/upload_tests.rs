@@ -74,6 +74,7 @@ fn spec(pod: &PodId) -> PodSpec {
         given_labels: Vec::new(),
         files: None,
         gpu_access: muster_backend::GpuAccess::default(),
+        volumes: muster_backend::volumes::PodVolumes::default(),
     }
 }
 

@@ -59,7 +59,7 @@ impl Content {
             }
             ["uploads", _] => {
                 self.upload = serde_json::from_slice(&body).ok()?;
-                return Some(Bytes::new());
+                return Some("{}".into());
             }
             ["uploads", _, "packs"] => {
                 let offer: PackOffer = serde_json::from_slice(&body).ok()?;
@@ -90,7 +90,7 @@ impl Content {
 impl Hub for FakeHub {
     async fn send(&self, _: Method, uri: String, body: Bytes) -> Result<(StatusCode, Bytes), Error> {
         let uri = uri.replace("%3A", ":");
-        let path: Vec<&str> = uri.trim_end_matches('?').split('/').skip(5).collect();
+        let path: Vec<&str> = uri.split('?').next().unwrap().split('/').skip(5).collect();
         let mut content = self.0.lock();
         if let Some(status) = content.failure {
             return Ok((status, Bytes::new()));

@@ -236,6 +236,7 @@ pub fn pod(name: &str, template: Value) -> PodSpec {
         given_labels: Vec::new(),
         files: None,
         gpu_access: muster_backend::GpuAccess::default(),
+        volumes: muster_backend::volumes::PodVolumes::default(),
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use muster_model::{
     Added, Capabilities, CapacityChange, FileSupport, GpuModel, GpuSource, Incarnation, MemberName,
-    NodeLabel, NodeLabels, NodeRun, NodeShape, Notice, Notices, PodRoom, Resources, TimeMs,
+    NodeLabel, NodeLabels, NodeRun, NodeShape, Notice, Notices, PodRoom, Resources, TimeMs, Volume,
 };
 
 use super::field::{FieldError, UNKNOWN_VALUE, convert, convert_all, id_bytes, id128, nonempty, required};
@@ -51,7 +51,34 @@ fn file_support(form: Option<crate::log::pb::FileSupport>) -> Result<FileSupport
     if form.disk.len() > 256 || form.refusal.len() > 256 {
         return Err(FieldError::new("file_support", "has a disk or a refusal of more than 256 bytes"));
     }
-    Ok(FileSupport { disk: form.disk.into(), pod_copy_mib: form.pod_copy_mib, refusal: form.refusal.into() })
+    let volumes: Vec<Volume> = form.volumes.into_iter().map(volume).collect::<Result<_, _>>()?;
+    if volumes.len() > Volume::MAX {
+        return Err(FieldError::new("file_support", "has too many volumes"));
+    }
+    Ok(FileSupport {
+        disk: form.disk.into(),
+        pod_copy_mib: form.pod_copy_mib,
+        refusal: form.refusal.into(),
+        volumes,
+    })
+}
+
+fn volume(form: crate::log::pb::Volume) -> Result<Volume, FieldError> {
+    let is_namespace = |name: &String| name == Volume::ALL_NAMESPACES || Volume::is_name(name);
+    let is_valid = Volume::is_name(&form.name)
+        && (form.path.is_empty() || Volume::is_path(&form.path))
+        && form.namespaces.len() <= Volume::NAMESPACES_MAX
+        && form.namespaces.iter().all(is_namespace);
+    if !is_valid {
+        return Err(FieldError::new("file_support", "has a volume with a bad name, path or namespace"));
+    }
+    Ok(Volume {
+        name: form.name.into(),
+        path: form.path.into(),
+        is_read_only: form.is_read_only,
+        is_shared: form.is_shared,
+        namespaces: form.namespaces.into_iter().map(Into::into).collect(),
+    })
 }
 
 impl TryFrom<pb::Capacity> for CapacityChange {

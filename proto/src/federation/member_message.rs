@@ -13,6 +13,7 @@ use crate::log::forms;
 
 /// Member to hub.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "messages wait only in short queues")]
 pub enum MemberMessage {
     /// A message from the member's state machine to the leader's.
     ToHub(ToHub),

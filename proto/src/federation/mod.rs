@@ -56,3 +56,9 @@ pub mod pb {
     #![allow(clippy::all)]
     tonic::include_proto!("muster.federation.v1");
 }
+
+/// The name in TLS (ALPN) of HTTP/2 for nothing but files. The hub gives such a connection wide windows, which on a session
+/// would let packs queue before heartbeats. Older hubs choose `h2` instead.
+pub const FILES_PROTOCOL: &[u8] = b"muster-files";
+/// The largest HTTP/2 frame between Muster's own processes. The default would cut a pack into 512.
+pub const HTTP2_FRAME_BYTES: u32 = 256 << 10;

@@ -30,6 +30,7 @@ impl From<&AttemptReport> for pb::AttemptReport {
             closed: report.closed.iter().map(Into::into).collect(),
             gpu_use: report.gpu_use.form(),
             faults: report.faults.form(),
+            freed_at_ms: report.freed_at.form(),
         }
     }
 }
@@ -56,6 +57,7 @@ impl TryFrom<pb::AttemptReport> for AttemptReport {
             closed: convert_all(report.closed, "closed")?,
             gpu_use: log_forms(Vec::from_iter(report.gpu_use), "gpu_use")?.pop(),
             faults: report.faults.and_then(super::health::read_faults).map(Into::into),
+            freed_at: report.freed_at_ms.map(TimeMs),
         })
     }
 }

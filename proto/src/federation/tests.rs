@@ -34,7 +34,18 @@ fn capacity() -> CapacityChange {
         trouble: "its cluster refuses the agent's credentials".into(),
         data_refusal: "it has no volume for them".into(),
         capabilities: Added(Backend::Process.capabilities()),
-        file_support: FileSupport { disk: "nfs".into(), pod_copy_mib: Some(10_240), refusal: "no".into() },
+        file_support: FileSupport {
+            disk: "nfs".into(),
+            pod_copy_mib: Some(10_240),
+            refusal: "no".into(),
+            volumes: vec![muster_model::Volume {
+                name: "data".into(),
+                path: "/data".into(),
+                is_read_only: true,
+                is_shared: true,
+                namespaces: vec!["*".into()],
+            }],
+        },
         notices: muster_model::Notices(vec![muster_model::Notice {
             node: 0,
             is_final: true,
@@ -66,6 +77,7 @@ fn report(epoch: u64, state: ReportedState) -> AttemptReport {
             since: TimeMs(7),
         })),
         closed: vec![PodClaim { pod_set: 1, node: 3, pods: 2 }],
+        freed_at: Some(TimeMs(9)),
         gpu_use: Some(Box::new(muster_model::UseTotals { idle_gpu_ms: 7, ..Default::default() })),
         faults: None,
     }

@@ -1,7 +1,7 @@
 //! Durable forms of a job's placement, progress and attempt reports.
 
 use muster_model::{
-    Assignment, Attempt, AttemptOutcome, AttemptReport, AttemptState, Epoch, Finish, FinishReason,
+    Assignment, Attempt, AttemptOutcome, AttemptReport, AttemptState, Epoch, Finish, FinishReason, Freed,
     GrantPolicy, HeldAttempt, ImageDigest, Job, JobPhase, Key, PodClaim, PodCounts, ReportImages,
     ReportedState, Reservation, SeenImage, Silence, SilenceCause, StopReason, TimeMs, Waiting,
 };
@@ -34,6 +34,7 @@ durable_structs! {
         charge: charge,
     }
     HeldAttempt => HeldAttempt { job: job required, uid: uid, epoch: epoch, assignment: assignment required }
+    Freed => Freed { at: at_ms, requests: requests }
     PodClaim => PodClaim { pod_set: pod_set, node: node, pods: pods }
     GrantPolicy => GrantPolicy { partition: partition, fence_after: fence_after_ms }
     Reservation => Reservation { assignment: assignment required, expires: expires_ms, held: held }
@@ -158,6 +159,7 @@ impl Durable for Attempt {
             progress: self.progress.form(),
             recorded_faults: self.recorded_faults,
             quarantined: self.quarantined.clone(),
+            freed: self.freed.form(),
             state: Some(state),
         }
     }
@@ -188,6 +190,7 @@ impl Durable for Attempt {
             progress: value("progress", form.progress)?,
             recorded_faults: form.recorded_faults,
             quarantined: form.quarantined,
+            freed: value("freed", form.freed)?,
         })
     }
 }
@@ -224,6 +227,7 @@ impl Durable for AttemptReport {
             closed: self.closed.form(),
             gpu_use: self.gpu_use.form(),
             faults: self.faults.form(),
+            freed_at_ms: self.freed_at.form(),
             state: Some(state),
         }
     }
@@ -253,6 +257,7 @@ impl Durable for AttemptReport {
             closed: value("closed", form.closed)?,
             gpu_use: value("gpu_use", form.gpu_use)?,
             faults: value("faults", form.faults)?,
+            freed_at: form.freed_at_ms.map(TimeMs),
         })
     }
 }

@@ -22,6 +22,7 @@ durable_structs! {
         idle_gpu_ms: idle_gpu_ms,
         peak_memory_bytes: peak_memory_bytes,
         is_simulated: is_simulated,
+        waited_gpu_ms: waited_gpu_ms added,
     }
     IdleRule => IdleRule {
         threshold_percent: threshold_percent,

@@ -1,9 +1,9 @@
 //! Durable forms of job specs.
 
 use muster_model::{
-    Added, BatchDemands, Checkpoint, Completion, Constraints, Demands, DeviceClaim, GpuChoice, GpuChoices,
-    ImageKey, ImageUse, JobSpec, NodeAffinity, PartitionPolicy, PlacementChoice, PlacementSpec, PodSet,
-    SpotUse, SpreadOver,
+    Added, BatchDemands, Checkpoint, ClaimDemands, Completion, Constraints, Demands, DeviceClaim, GpuChoice,
+    GpuChoices, ImageKey, ImageUse, JobSpec, NodeAffinity, PartitionPolicy, PlacementChoice, PlacementSpec,
+    PodSet, SpotUse, SpreadOver,
 };
 
 use super::FieldError;
@@ -60,7 +60,8 @@ durable_structs! {
         devices: devices,
         uncounted: uncounted,
     }
-    Demands => Demands { non_root: non_root, topology: topology, prefers_amd64: prefers_amd64, batch: batch }
+    Demands => Demands { non_root: non_root, topology: topology, prefers_amd64: prefers_amd64, batch: batch, claims: claims }
+    ClaimDemands => ClaimDemands { volumes_suffice: volumes_suffice, needs_image: needs_image }
     BatchDemands => BatchDemands { has_options: has_options, whole_nodes: whole_nodes, all_memory: all_memory }
     GpuChoice => GpuChoice { model: model, count: count }
     Checkpoint => Checkpoint { path: path, interval: interval_ms, size_bytes: size_bytes, location: location }

@@ -3,7 +3,7 @@
 use muster_model::{
     AwaitedOutputs, BucketSource, CommitUpload, ExtraFiles, ExtraPart, Gathered, JobFiles, Keep,
     MissingOutputs, OpenUpload, Output, OutputDetails, Outputs, Relay, RemoveTree, ReportUnstored, Tree,
-    TreeCommand, TreePurpose, TreeSource, Unstored,
+    TreeCommand, TreePurpose, TreeSource, Unstored, Volume, VolumeCheckpoint, VolumeUse,
 };
 
 use super::FieldError;
@@ -87,7 +87,12 @@ durable_structs! {
         outputs: outputs,
         checkpoint: checkpoint added,
         keep: keep added,
+        volumes: volumes added,
+        volume_checkpoint: volume_checkpoint added,
     }
+    Volume => Volume { name: name, path: path, is_read_only: is_read_only, is_shared: is_shared, namespaces: namespaces }
+    VolumeUse => VolumeUse { name: name, mount: mount }
+    VolumeCheckpoint => VolumeCheckpoint { volume: volume, path: path }
     Keep => Keep { has_files: has_files, patterns: patterns }
 }
 

@@ -40,6 +40,7 @@ impl Durable for FileSupport {
             disk: self.disk.form(),
             pod_copy_mib: self.pod_copy_mib,
             refusal: self.refusal.form(),
+            volumes: self.volumes.form(),
         })
     }
 
@@ -49,6 +50,7 @@ impl Durable for FileSupport {
             disk: form.disk.into(),
             pod_copy_mib: form.pod_copy_mib,
             refusal: form.refusal.into(),
+            volumes: value("volumes", form.volumes)?,
         })
     }
 }

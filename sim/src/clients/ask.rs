@@ -9,6 +9,7 @@ use super::price_feed::PublishedPrices;
 
 /// An operation that a client requests.
 #[derive(Clone, Debug)]
+#[expect(clippy::large_enum_variant, reason = "a client has only a few requests at a time")]
 pub enum Ask {
     /// Create a job.
     Create { key: Key, submit: DocumentHash, spec: Arc<JobSpec> },

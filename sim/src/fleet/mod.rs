@@ -269,6 +269,7 @@ impl Fleet {
             closed: Vec::new(),
             gpu_use: None,
             faults: None,
+            freed_at: None,
         })
     }
 

@@ -86,5 +86,6 @@ fn late_report(job: &Key, uid: Uid, epoch: Epoch, at: TimeMs) -> AttemptReport {
         closed: Vec::new(),
         gpu_use: None,
         faults: None,
+        freed_at: None,
     }
 }

@@ -27,6 +27,8 @@ pub struct Pod {
     /// How long it runs if nothing ends it.
     pub(crate) runs_ms: u64,
     pub(crate) fails: bool,
+    /// Whether the upload of its outputs has begun.
+    pub(crate) has_uploaded: bool,
     /// Time to exit after SIGTERM; `None` if the pod ignores it.
     pub(crate) follows_term_ms: Option<u64>,
     /// The fence deadline as tracked by the shim.
@@ -78,6 +80,7 @@ impl Pod {
             }),
             demand: None,
             fenced_at: None,
+            has_uploaded: false,
             is_unchecked: false,
             is_hidden: false,
             next_look: 0,

@@ -238,6 +238,7 @@ impl World {
             closed: Vec::new(),
             gpu_use: None,
             faults: None,
+            freed_at: None,
         };
         let (member, incarnation) = (attempt.assignment.member.clone(), attempt.incarnation.clone());
         let incarnation = incarnation.unwrap_or(Incarnation { folder: 1, boot: 1 });

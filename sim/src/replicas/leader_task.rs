@@ -30,6 +30,7 @@ pub(crate) struct Leadership {
 }
 
 /// An input to the leader task.
+#[expect(clippy::large_enum_variant, reason = "inputs wait only in a short queue")]
 pub enum TaskInput {
     /// Role or term changed.
     Role,

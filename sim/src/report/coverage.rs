@@ -195,7 +195,7 @@ names! {
         AgentInput::FromHub { message: ToMember::Transfers { .. }, .. } => "hub: transfers",
         AgentInput::ForgetJobs { .. } => "forget jobs",
         AgentInput::PodChanged { seen: Observation::Running { .. } | Observation::Unready { .. }, .. } => "pod runs",
-        AgentInput::PodChanged { seen: Observation::Ended(_), .. } => "pod ended",
+        AgentInput::PodChanged { seen: Observation::Ended(_) | Observation::Storing { .. }, .. } => "pod ended",
         AgentInput::PodChanged { seen: Observation::Refused { .. }, .. } => "pod refused",
         AgentInput::PodChanged { seen: Observation::Unknown, .. } => "pod unknown",
         AgentInput::PodChanged { seen: Observation::Pending | Observation::Unplaced, .. } => "pod pending",

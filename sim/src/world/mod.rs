@@ -24,6 +24,7 @@ mod restore;
 mod script;
 mod sign;
 mod streams;
+mod uploads;
 mod watchers;
 
 use std::collections::BTreeMap;

@@ -198,6 +198,7 @@ impl World {
     }
 
     pub(crate) fn observed(&mut self, member: usize, pod: PodId, seen: Observation) {
+        let seen = self.hold_for_upload(member, pod, seen);
         if matches!(seen, Observation::Ended(_)) {
             self.sign(|| Sign::SeenEnded { member, pod });
         }

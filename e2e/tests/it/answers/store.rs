@@ -25,6 +25,7 @@ async fn answers_about_the_store_keep_their_fields() {
     use_model(&mut recorder).await;
     read_running_pod(&mut recorder).await;
     run_pipeline(&mut recorder).await;
+    recorder.verb("volume list").await;
     recorder.finish("store");
 }
 

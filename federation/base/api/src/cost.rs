@@ -62,6 +62,8 @@ pub struct CostRow {
     pub gpu_hours: String,
     /// The part of the GPU hours whose work was lost.
     pub lost_gpu_hours: String,
+    /// The GPU hours that ended attempts held while their files moved. A wait before the first pod's start is not in `gpuHours`.
+    pub waited_gpu_hours: String,
     /// The share of the GPU time whose work was kept, from `0.000` to `1.000`. Null without GPU time.
     pub useful_share: Option<String>,
     /// The amounts that are not zero, by kind, such as `compute`.

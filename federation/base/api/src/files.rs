@@ -156,6 +156,25 @@ pub struct StoredTree {
     pub in_bucket: bool,
 }
 
+/// The answer to the opening of an upload.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct OpenedUpload {
+    /// Always `Success`.
+    pub status: String,
+    /// Whether the upload may fit only if the store has some of its packs. A client then offers all before it sends one.
+    pub is_tight: bool,
+    /// The bytes that most replicas' disks can take, if that is less than the upload.
+    pub disk_room_bytes: Option<u64>,
+}
+
+/// The options for reading a pack.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct PackQuery {
+    /// Whether the reader checks the digest, so that the hub need not. A read without it repairs a damaged pack.
+    pub unverified: Option<bool>,
+}
+
 /// Selects what a URL reads: exactly one of the two.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct UrlQuery {

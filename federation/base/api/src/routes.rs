@@ -17,8 +17,8 @@ use crate::common::{Binary, Empty, NamespaceQuery, Success, SuccessStatus};
 use crate::cost::{CostQuery, CostReport};
 use crate::curves::{CurvesQuery, JobCurves, LiveFileQuery, LiveOutputs};
 use crate::files::{
-    CheckpointList, CommitRequest, Import, ImportRequest, MissingPacks, OutputList, PackOffer,
-    PrefetchRequest, SignedUrl, StoredTree, UploadRequest, UrlQuery,
+    CheckpointList, CommitRequest, Import, ImportRequest, MissingPacks, OpenedUpload, OutputList, PackOffer,
+    PackQuery, PrefetchRequest, SignedUrl, StoredTree, UploadRequest, UrlQuery,
 };
 use crate::fleet::{Fleet, MemberDetail};
 use crate::forecast::{Past, PastQuery};
@@ -108,7 +108,7 @@ routes! {
     /// Returns a part of a file among the outputs of a running pod.
     LIVE_FILE: GET "/muster/v1/namespaces/{namespace}/pods/{name}/outputs/file", LiveFileQuery, () => OK Binary;
     /// Opens an upload, or opens it again. The client chooses its id: 32 random hexadecimal digits.
-    OPEN_UPLOAD: PUT "/muster/v1/namespaces/{namespace}/uploads/{id}", (), UploadRequest => OK Success;
+    OPEN_UPLOAD: PUT "/muster/v1/namespaces/{namespace}/uploads/{id}", (), UploadRequest => OK OpenedUpload;
     /// Says which packs are missing and where to send them, and keeps the upload open.
     OFFER_PACKS: POST "/muster/v1/namespaces/{namespace}/uploads/{id}/packs", (), PackOffer => OK MissingPacks;
     /// Takes one pack of at most 8 MiB.
@@ -126,7 +126,7 @@ routes! {
     /// Returns a file of a tree as an attachment.
     TREE_FILE: GET "/muster/v1/namespaces/{namespace}/trees/{name}/file", FileQuery, () => OK Binary;
     /// Returns a pack of a tree.
-    PACK: GET "/muster/v1/namespaces/{namespace}/trees/{name}/packs/{digest}", (), () => OK Binary;
+    PACK: GET "/muster/v1/namespaces/{namespace}/trees/{name}/packs/{digest}", PackQuery, () => OK Binary;
     /// Signs a URL that reads a pack or an object of a tree.
     READ_URL: GET "/muster/v1/namespaces/{namespace}/trees/{name}/url", UrlQuery, () => OK SignedUrl;
     /// Records the listing of a team's own bucket as a tree.

@@ -1,5 +1,6 @@
 //! Uses the hub's store from a client or an agent. Packs go through the hub, or directly to and from a bucket.
 
+mod room;
 pub(crate) mod signed;
 
 use std::collections::BTreeSet;
@@ -14,7 +15,8 @@ use futures::future::try_join_all;
 use http::{Method, StatusCode};
 use muster_api::common::FailureStatus;
 use muster_api::files::{
-    CommitRequest, MissingPacks, PackOffer, SignedUrl, StoredTree, UploadRequest, UrlQuery,
+    CommitRequest, MissingPacks, OpenedUpload, PackOffer, PackQuery, SignedUrl, StoredTree, UploadRequest,
+    UrlQuery,
 };
 use muster_api::{routes, to_json};
 use muster_model::{ContentDigest, mutant};
@@ -62,7 +64,7 @@ pub struct Client {
 pub struct RemoteTree {
     client: Client,
     tree: StoredTree,
-    /// The packs that the bucket has sent.
+    /// The packs that were handed to the caller, which verifies each and asks again for a damaged one.
     received: Mutex<BTreeSet<ContentDigest>>,
 }
 
@@ -71,6 +73,8 @@ pub struct Upload {
     client: Client,
     id: String,
     request: UploadRequest,
+    /// What the hub said about its room when the upload opened.
+    room: OpenedUpload,
     puts: Semaphore,
 }
 
@@ -89,7 +93,11 @@ impl Client {
         report: Report<'_>,
     ) -> Result<StoredTree, Error> {
         let lease = self.open(UploadRequest { bytes: scan.pack_bytes_max(), ..request }).await?;
-        let root = upload(&lease, scan, report).await;
+        let root = async {
+            lease.check_room(&scan, report).await?;
+            upload(&lease, scan, report).await
+        };
+        let root = Box::pin(root).await;
         lease.close(root).await
     }
 
@@ -98,8 +106,9 @@ impl Client {
         let mut random = [0; 16];
         aws_lc_rs::rand::fill(&mut random).expect("the system has a random source");
         let id = format!("{:032x}", u128::from_be_bytes(random));
-        let lease = Upload { client: self.clone(), id, request, puts: Semaphore::new(PUTS_MAX) };
-        self.retry(|| lease.open()).await?;
+        let puts = Semaphore::new(PUTS_MAX);
+        let mut lease = Upload { client: self.clone(), id, request, room: OpenedUpload::default(), puts };
+        lease.room = self.retry(|| lease.open()).await?;
         Ok(lease)
     }
 
@@ -236,15 +245,15 @@ impl Upload {
         result
     }
 
-    async fn open(&self) -> Result<(), Error> {
+    async fn open(&self) -> Result<OpenedUpload, Error> {
         let uri = routes::OPEN_UPLOAD.uri(&[&self.client.namespace, &self.id], &());
-        self.client.send(Method::PUT, uri, json(&self.request)).await.map(drop)
+        parse(&self.client.send(Method::PUT, uri, json(&self.request)).await?)
     }
 
     /// Sends a request that needs the lease. An outage may have outlasted it, or hidden the answer to its commit.
     async fn send(&self, method: Method, uri: String, body: Bytes) -> Result<Bytes, Error> {
         match self.client.send(method.clone(), uri.clone(), body.clone()).await {
-            Err(Error::NotFound(_)) => self.open().await?,
+            Err(Error::NotFound(_)) => drop(self.open().await?),
             result => return result,
         }
         self.client.send(method, uri, body).await
@@ -342,18 +351,32 @@ impl RemoteTree {
     }
 
     async fn read_once(&self, pack: ContentDigest) -> Result<Bytes, Error> {
-        if self.tree.in_bucket
-            && let Some(bytes) = self.read_from_bucket(pack).await?
-        {
-            return Ok(bytes);
-        }
-        let uri = routes::PACK.uri(&[&self.client.namespace, &self.tree.name, &pack.to_string()], &());
-        self.client.send(Method::GET, uri, Bytes::new()).await
+        let is_first_read = !self.received.lock().contains(&pack);
+        let bytes =
+            if self.tree.in_bucket { self.read_from_bucket(pack, is_first_read).await? } else { None };
+        let bytes = match bytes {
+            Some(bytes) => bytes,
+            None => {
+                // The hub needs to hash a pack only to repair it, after the caller has found it damaged.
+                let query = PackQuery {
+                    unverified: (is_first_read || mutant!(rereads_are_unverified)).then_some(true),
+                };
+                let uri =
+                    routes::PACK.uri(&[&self.client.namespace, &self.tree.name, &pack.to_string()], &query);
+                self.client.send(Method::GET, uri, Bytes::new()).await?
+            }
+        };
+        self.received.lock().insert(pack);
+        Ok(bytes)
     }
 
     /// Returns `None` if the hub must be asked. It looks for a missing pack on its disks, and deletes a damaged one, so
     /// that the next upload replaces it.
-    async fn read_from_bucket(&self, pack: ContentDigest) -> Result<Option<Bytes>, Error> {
+    async fn read_from_bucket(
+        &self,
+        pack: ContentDigest,
+        is_first_read: bool,
+    ) -> Result<Option<Bytes>, Error> {
         let sign = || self.url(UrlQuery { pack: Some(pack.to_string()), object: None });
         let get = |url: SignedUrl| async move {
             match self.client.bucket.get(&url).await {
@@ -362,8 +385,6 @@ impl RemoteTree {
             }
         };
         let Some(bytes) = self.client.with_signed(sign, get).await? else { return Ok(None) };
-        // The caller verifies each pack, and asks again for a damaged one. Only that second read is hashed here.
-        let is_first_read = self.received.lock().insert(pack);
         if is_first_read {
             return Ok(Some(bytes));
         }

@@ -5,7 +5,7 @@
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt, stream};
@@ -13,10 +13,10 @@ use futures::{StreamExt, TryStreamExt, stream};
 use crate::entry::{Content, Entry};
 use crate::error::{Error, shown};
 use crate::manifest::{Manifest, read_pack};
-use crate::pack::{PACK_BYTES_MAX, Pack, Progress, ReadPacks, Report, blocking};
+use crate::pack::{PACK_BYTES_MAX, Pack, Progress, ReadPacks, Report, blocking, packs_at_a_time};
 use crate::unpack::{Modes, make_folder, staged, unpack};
 
-/// Requests in flight. With `PACK_BYTES_MAX` this bounds the memory.
+/// Requests in flight on a small machine.
 const PARALLEL: usize = 8;
 /// The file with the hashes of the parts of objects that have arrived. A bucket's listing has none.
 const HASHES: &str = "hashes";
@@ -71,15 +71,15 @@ async fn download_with(
     modes: Modes,
     report: Report<'_>,
 ) -> Result<(), Error> {
-    let name = manifest.root.to_string().replace("sha256:", ".muster-partial-");
-    let (folder, partial) = (folder.to_owned(), Arc::<Path>::from(folder.join(name)));
+    let partial = Arc::<Path>::from(partial_folder(&manifest, folder));
+    let folder = folder.to_owned();
     fs::create_dir_all(&folder).and_then(|()| make_folder(&partial)).map_err(Error::at(&folder))?;
     let mut progress = Progress { total_bytes: manifest.bytes(), ..Progress::default() };
     report(progress);
     {
         let pieces = stream::iter(pack_pieces(&manifest)).chain(stream::iter(object_pieces(&manifest)));
         let fetches = pieces.map(|piece| fetch(source, &manifest, Arc::clone(&partial), piece));
-        let mut fetches = fetches.buffer_unordered(PARALLEL).boxed();
+        let mut fetches = fetches.buffer_unordered(packs_at_a_time(PARALLEL)).boxed();
         while let Some((done, moved)) = fetches.try_next().await? {
             progress.done_bytes += done;
             progress.moved_bytes += moved;
@@ -87,6 +87,11 @@ async fn download_with(
         }
     }
     blocking(move || unpack(manifest.entries, &partial, &folder, modes)).await
+}
+
+/// Returns the hidden folder in which a tree's files lie until all have arrived.
+pub(crate) fn partial_folder(manifest: &Manifest, folder: &Path) -> PathBuf {
+    folder.join(manifest.root.to_string().replace("sha256:", ".muster-partial-"))
 }
 
 /// Reads one small file of a tree, or returns `None` if there is no such file.

@@ -74,6 +74,11 @@ impl Manifest {
         Ok(Manifest { root, entries, packs })
     }
 
+    /// The digest that covers the whole tree.
+    pub fn root(&self) -> ContentDigest {
+        self.root
+    }
+
     /// The entries, sorted by name.
     pub fn entries(&self) -> &[Entry] {
         &self.entries

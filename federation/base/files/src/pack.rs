@@ -12,6 +12,8 @@ use crate::error::Error;
 
 /// The size of the largest pack.
 pub const PACK_BYTES_MAX: usize = 8 << 20;
+/// The most packs of one transfer that are in memory.
+const AT_A_TIME_MAX: usize = 16;
 /// How often a pack is read before it counts as damaged.
 const READS_MAX: usize = 3;
 
@@ -61,6 +63,13 @@ impl Pack {
         let hash = digest(&SHA256, bytes).as_ref().try_into().expect("SHA-256 has 32 bytes");
         Pack { digest: ContentDigest(hash), bytes: u32::try_from(bytes.len()).unwrap_or(u32::MAX) }
     }
+}
+
+/// Returns how many packs to work on at a time: `least`, or one for every two cores. A hash takes one core, and with
+/// [`PACK_BYTES_MAX`] the result bounds a transfer's memory.
+pub fn packs_at_a_time(least: usize) -> usize {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    (cores / 2).clamp(least, AT_A_TIME_MAX)
 }
 
 /// Reads a pack and checks it against its digest.

@@ -47,7 +47,7 @@ impl Rules {
 }
 
 /// The entries of a folder at one moment.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Scan {
     pub(crate) folder: PathBuf,
     /// Sorted by name.
@@ -66,7 +66,7 @@ pub struct Scan {
 pub(crate) type Environment<'a> = &'a dyn Fn(&str) -> Option<OsString>;
 
 /// An entry, and the inode that must still be behind its name when it is read.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Found {
     pub entry: Entry,
     pub inode: (u64, u64),

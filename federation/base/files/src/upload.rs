@@ -15,14 +15,14 @@ use crate::cut::{Cutter, Sizes};
 use crate::entry::Entry;
 use crate::error::Error;
 use crate::manifest::{self, BATCH_PACKS};
-use crate::pack::{PACK_BYTES_MAX, Pack, Progress, Report, WritePacks, blocking};
+use crate::pack::{PACK_BYTES_MAX, Pack, Progress, Report, WritePacks, blocking, packs_at_a_time};
 use crate::scan::{Found, Rules, Scan};
 
 /// Larger files get packs of their own, of the largest size.
 const SMALL_BYTES_MAX: u64 = 64 << 20;
 /// A batch is sent once it has this size.
 const BATCH_BYTES: usize = 4 << 20;
-/// Batches in flight. With `PACK_BYTES_MAX` this bounds the memory.
+/// Batches in flight on a small machine.
 const PARALLEL: usize = 6;
 
 /// Stores a scanned folder, and returns the root of its tree.
@@ -33,7 +33,8 @@ pub async fn upload(target: &dyn WritePacks, scan: Scan, report: Report<'_>) -> 
     let reading = async { Ok::<_, Error>(blocking(move || read_files(scan, sender)).await) };
     let sending = async {
         let batches = stream::poll_fn(move |context| receiver.poll_recv(context));
-        let mut sent = batches.map(|batch: Vec<Bytes>| send(target, batch)).buffered(PARALLEL).boxed();
+        let mut sent =
+            batches.map(|batch: Vec<Bytes>| send(target, batch)).buffered(packs_at_a_time(PARALLEL)).boxed();
         let mut all = Vec::new();
         while let Some((packs, moved)) = sent.try_next().await? {
             progress.done_bytes += packs.iter().map(|pack| u64::from(pack.bytes)).sum::<u64>();

@@ -74,6 +74,7 @@ pub use files::tree::{
     AwaitedOutputs, BucketSource, CommitUpload, ExtraFiles, ExtraPart, Gathered, OpenUpload, Output,
     OutputDetails, Relay, RemoveTree, Tree, TreeCommand, TreePurpose, TreeSource,
 };
+pub use files::volume::{ClaimDemands, Volume, VolumeCheckpoint, VolumeUse};
 pub use gpus::device::{DEVICE_CLASS, GPU_RESOURCES, is_device, is_extended, is_other_device};
 pub use gpus::device_claim::{DeviceClaim, device_keys};
 pub use gpus::fleet_use::FleetUse;
@@ -84,7 +85,7 @@ pub use gpus::gpu_use::{
 pub use gpus::hardware::{CudaVersion, Driver, Hardware, NodeSignal};
 pub use jobs::assignment::{Assignment, CostKind, CostLine, GrantPolicy};
 pub use jobs::attempt::{
-    Attempt, AttemptOutcome, AttemptReport, AttemptState, HeldAttempt, IndexFailures, PodCounts,
+    Attempt, AttemptOutcome, AttemptReport, AttemptState, Freed, HeldAttempt, IndexFailures, PodCounts,
     ReportedState, Waiting,
 };
 pub use jobs::batch_options::{BatchOptionError, BatchOptions, BatchSize};

@@ -45,6 +45,7 @@ words! {
         SharedRoot: "sharedRoot",
         Modules: "modules",
         HubAccess: "hubAccess",
+        OnlyImages: "onlyImages",
     }
     CostKind {
         Compute: "compute",

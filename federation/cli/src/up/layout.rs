@@ -118,7 +118,16 @@ impl Layout {
     fn last_store(&self) -> StoreConfig {
         let read = |slot: &usize| fs::read(folder_of(&self.dir, *slot).join("config.json")).ok();
         let text = self.slots.started.iter().find_map(read).unwrap_or_default();
-        serde_json::from_slice::<ControllerConfig>(&text).map(|config| config.store).unwrap_or_default()
+        serde_json::from_slice::<ControllerConfig>(&text)
+            .map_or_else(|_| self.first_store(), |config| config.store)
+    }
+
+    /// Returns limits that suit the disk, which the replicas share. It has other files too, so a small one lowers none.
+    fn first_store(&self) -> StoreConfig {
+        let disk = nix::sys::statvfs::statvfs(&self.dir);
+        let disk_bytes = disk.map_or(0, |disk| disk.blocks().saturating_mul(disk.fragment_size()));
+        let suited = StoreConfig::for_disk(disk_bytes / self.slots.started.len().max(1) as u64);
+        std::cmp::max_by_key(suited, StoreConfig::default(), |store| store.max_mib)
     }
 
     fn prepare_controller(

@@ -3,6 +3,7 @@
 mod images;
 mod site;
 mod slurm;
+mod volumes;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -57,6 +58,9 @@ pub struct MemberEntry {
     /// Without it, the agent copies datasets into each Pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dataset_volume: Option<Value>,
+    /// The existing storage that jobs may use, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub volumes: BTreeMap<String, volumes::VolumeEntry>,
     /// The uids from which each namespace of a `process` member gets its own user.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uid_range: Option<UidRange>,
@@ -239,6 +243,7 @@ impl MemberEntry {
             context: Some(context.to_owned()),
             fence: None,
             dataset_volume: None,
+            volumes: BTreeMap::new(),
             uid_range: None,
             transfer_limit: None,
             cache_size: None,

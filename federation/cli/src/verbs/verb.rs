@@ -6,7 +6,7 @@ use super::access::{audit, ca, kubeconfig, secrets};
 use super::access::{auth, team, user};
 use super::completion;
 use super::configuration::export;
-use super::data::{checkpoint, dataset, gateway, model, serve, services, store};
+use super::data::{checkpoint, dataset, gateway, model, serve, services, store, volume};
 use super::fleet::replay::whatif;
 use super::fleet::{burst, chaos, cluster, cost, gameday, idle, lost, node, prices, status, top};
 use super::follow::{console, curves, describe, events, exec, get, history, logs, queue, ssh, wait, why};
@@ -99,6 +99,8 @@ pub enum Verb {
     Model(model::ModelArgs),
     /// Show what uses the namespace's quota for files, and remove it
     Store(store::StoreArgs),
+    /// List the storage that members offer by name
+    Volume(volume::VolumeArgs),
     /// Store and restore a job's checkpoints
     Checkpoint(checkpoint::CheckpointArgs),
     /// Show, add, remove or move the hub's replicas
@@ -175,6 +177,7 @@ pub async fn run(verb: Verb) -> anyhow::Result<Exit> {
         Verb::Events(args) => events::run(args).await,
         Verb::Audit(args) => audit::run(args).await,
         Verb::Prices(args) => prices::run(args).await,
+        Verb::Volume(args) => volume::run(args).await,
         Verb::Store(args) => store::run(args).await,
         Verb::Dataset(args) => dataset::run(args).await,
         Verb::Pipeline(args) => Box::pin(pipeline::run(*args)).await,

@@ -12,8 +12,13 @@ use crate::values::plain_text;
 use crate::{pod, writable};
 
 /// The annotations of a task's pod that are meant for its Job.
-const JOB_ANNOTATIONS: [&str; 4] =
-    [annotation::PLACEMENT, annotation::PLACEMENT_SPEC, annotation::OUTPUT_SIZE, annotation::HANG_TIMEOUT];
+const JOB_ANNOTATIONS: [&str; 5] = [
+    annotation::PLACEMENT,
+    annotation::PLACEMENT_SPEC,
+    annotation::OUTPUT_SIZE,
+    annotation::HANG_TIMEOUT,
+    annotation::VOLUMES,
+];
 /// The names of the run and the task in a Job's name, which must fit into a label together with the step's id.
 const NAME_PART_MAX: usize = 22;
 

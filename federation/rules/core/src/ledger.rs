@@ -22,8 +22,8 @@ pub struct Bill {
 impl Bill {
     /// Computes an attempt's bill up to `at`. Compute counts from the reported start, one-off lines from the grant.
     pub fn of(attempt: &Attempt, at: TimeMs) -> Bill {
-        let ran = attempt.state.started().map_or(DurationMs(0), |since| at.since(since));
-        let gpus_milli = requests(&attempt.assignment).gpu_milli;
+        let ran = attempt.state.started().map_or(DurationMs(0), |since| attempt.held_until(at).since(since));
+        let gpus_milli = granted(attempt).gpu_milli;
         let compute = CostLine { kind: CostKind::Compute, amount: attempt.compute_cost(at) };
         let lines = std::iter::once(compute).chain(attempt.assignment.one_off.iter().cloned()).collect();
         Bill { lines, gpu_ms: ran.0.saturating_mul(gpus_milli) / 1000 }
@@ -40,10 +40,17 @@ pub fn requests(assignment: &Assignment) -> Resources {
     crate::apply::claimed(assignment).fold(Resources::default(), |sum, taken| sum.plus(&taken.amount))
 }
 
+/// Returns the requests of all pods of an attempt together, also after it has freed them.
+pub fn granted(attempt: &Attempt) -> Resources {
+    let sets = attempt.granted_requests().iter().enumerate();
+    let of_sets = sets.map(|(set, request)| request.times(attempt.assignment.pods_of(set).into()));
+    of_sets.fold(Resources::default(), |sum, of_set| sum.plus(&of_set))
+}
+
 /// Returns the part of an attempt's compute cost up to `at` that pays for these rented GPUs.
 pub fn rent(attempt: &Attempt, gpus: &RentedGpus, at: TimeMs) -> MicroUsd {
     let cost = attempt.compute_cost(at) + -attempt.compute_cost(gpus.since.min(at));
-    cost.scaled(gpus.gpu_milli.into(), requests(&attempt.assignment).gpu_milli.max(1).into())
+    cost.scaled(gpus.gpu_milli.into(), granted(attempt).gpu_milli.max(1).into())
 }
 
 /// Returns the course of an attempt's compute cost, once it has started.
@@ -118,9 +125,19 @@ fn add_submission(hash: &mut Sha256, submission: &Submission) {
 }
 
 fn add_use(hash: &mut Sha256, totals: &UseTotals) {
-    let UseTotals { measured_gpu_ms, active_gpu_ms, idle_gpu_ms, peak_memory_bytes, is_simulated } = *totals;
+    let UseTotals {
+        measured_gpu_ms,
+        active_gpu_ms,
+        idle_gpu_ms,
+        peak_memory_bytes,
+        is_simulated,
+        waited_gpu_ms,
+    } = *totals;
     for number in [measured_gpu_ms, active_gpu_ms, idle_gpu_ms, peak_memory_bytes, is_simulated.into()] {
         hash.update(number.to_be_bytes());
+    }
+    if waited_gpu_ms.is_set() {
+        hash.update(waited_gpu_ms.to_be_bytes());
     }
 }
 

@@ -67,6 +67,7 @@ pub(crate) fn report(holder: &Object, state: ReportedState) -> Option<Command> {
         closed: Vec::new(),
         gpu_use: None,
         faults: None,
+        freed_at: None,
     };
     let member = attempt.assignment.member.clone();
     Some(Command::ReportAttempts { member, incarnation: attempt.incarnation.clone()?, reports: vec![report] })

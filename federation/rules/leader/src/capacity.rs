@@ -89,6 +89,9 @@ fn lower_to(level: u32, change: &mut CapacityChange) {
     if level < level::DATA_REFUSAL {
         change.data_refusal = "".into();
     }
+    if level < level::VOLUMES {
+        change.file_support.volumes.clear();
+    }
     if level < level::FILES {
         change.file_support = FileSupport::default();
     }

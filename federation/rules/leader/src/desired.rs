@@ -79,7 +79,7 @@ fn desired(object: &Object, job: &Job, attempt: &Attempt, now: TimeMs) -> Desire
         claims: attempt.assignment.claims.clone(),
         quarantined: attempt.quarantined.clone(),
         gpu_model: attempt.assignment.gpu_model.clone(),
-        requests: attempt.assignment.requests.clone(),
+        requests: attempt.granted_requests().to_vec(),
         policy: attempt.assignment.policy,
         stop: stop_of(attempt),
         is_overdue: false,

@@ -20,6 +20,7 @@ pub struct ProposalId(pub u64);
 
 /// An input to the leader.
 #[derive(Clone, Debug)]
+#[expect(clippy::large_enum_variant, reason = "inputs wait only in a short queue")]
 pub enum Input {
     /// Entries were applied.
     StateChanged {
@@ -62,6 +63,7 @@ pub enum Outcome {
 
 /// An action that the driver performs for the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "a step returns few actions, and none is stored")]
 pub enum Action {
     /// Put this into the log; answer with [`Input::ProposalDone`].
     Propose { id: ProposalId, command: Command },

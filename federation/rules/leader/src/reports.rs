@@ -58,6 +58,9 @@ impl ReportTracker {
         if state.feature_level() < level::CLAIM_EXCHANGES {
             self.waiting.reports.values_mut().for_each(|report| report.closed.clear());
         }
+        if state.feature_level() < level::FREED_GPUS {
+            self.waiting.reports.values_mut().for_each(forget_transfers);
+        }
         if state.feature_level() < level::GPU_USE {
             self.waiting.reports.values_mut().for_each(|report| report.gpu_use = None);
         }
@@ -82,6 +85,15 @@ impl ReportTracker {
         self.waiting.messages.extend(newer.messages);
         newer.reports.into_values().for_each(|report| self.waiting.take(report));
     }
+}
+
+/// Clears what a report says about GPUs during transfers. The attempt then holds them until its end.
+fn forget_transfers(report: &mut AttemptReport) {
+    report.freed_at = None;
+    if let Some(totals) = &mut report.gpu_use {
+        *totals.waited_gpu_ms = 0;
+    }
+    report.gpu_use.take_if(|totals| totals.measured_gpu_ms == 0);
 }
 
 impl Batch {

@@ -58,5 +58,6 @@ pub use reason::rejected::{Rejected, Terms};
 pub use reason::smaller::{Dimension, SmallerRequest};
 pub use reason::split::{Limit, Part, Split};
 pub use reason::text::Bytes;
+pub use reason::volume::VolumeProblem;
 pub use report::{ClusterReport, PlacementReport, Reserved, Verdict};
 pub use request::datasets::transfer_time;

@@ -169,7 +169,8 @@ impl Quotas {
 
 /// Returns the charge of a job's attempt for the pods that need quota now. The price stays, because the attempt keeps its Nodes.
 pub fn needed_charge(job: &Job) -> Option<Charge> {
-    let assignment = &job.attempt.as_ref()?.assignment;
+    // An attempt that has freed its resources never takes them again.
+    let assignment = &job.attempt.as_ref().filter(|attempt| attempt.freed.is_none())?.assignment;
     let needs =
         Needs::new(&job.spec, &assignment.requests, |set| job.held_pods(set.into()), assignment.hourly);
     let mut charge = job.charge()?.clone();

@@ -29,6 +29,7 @@ fn pod() -> PodSpec {
         given_labels: Vec::new(),
         files: None,
         gpu_access: muster_backend::GpuAccess::default(),
+        volumes: muster_backend::volumes::PodVolumes::default(),
     }
 }
 

@@ -73,6 +73,7 @@ impl Trial {
             given_labels: Vec::new(),
             files: None,
             gpu_access: muster_backend::GpuAccess::default(),
+            volumes: muster_backend::volumes::PodVolumes::default(),
         }
     }
 }

@@ -88,6 +88,7 @@ fn run_in_helper(args: &[String]) -> anyhow::Result<()> {
         ["fail", reason] => Ok(volumes.give_up(reason)?),
         ["receive", name, access] => volumes.receive(io::stdin().lock(), name, *access == "shared"),
         ["copy", name, from] => volumes.copy(name, from.into()),
+        ["stage", name, from] => volumes.stage(name, Path::new(from)),
         ["keep"] => catch_sigterm().map(|()| volumes.keep()),
         ["send"] => Ok(volumes.send()?),
         ["release"] => Ok(fs::write(volumes.markers.join(RELEASED), "")?),
@@ -188,6 +189,27 @@ impl Volumes {
         // A stream that breaks off is an error of its receiver.
         std::thread::spawn(move || stream::send(&from, writer, Unreadable::Fail));
         self.receive(reader, name, true)
+    }
+
+    /// Copies a folder that the loader has mounted to where a fetched tree would lie.
+    fn stage(&self, name: &str, from: &Path) -> anyhow::Result<()> {
+        // A kubelet mounts an empty folder in place of a missing one, and no checkpoint is empty.
+        ensure!(fs::read_dir(from)?.next().is_some(), "{} is empty", from.display());
+        let marker = self.markers.join(PROGRESS);
+        std::thread::spawn(move || {
+            while io::Write::write_all(&mut io::stdout(), b"copying\n").is_ok() {
+                let _only_shortens_the_wait = fs::write(&marker, "");
+                std::thread::sleep(SIGN_OF_LIFE);
+            }
+        });
+        let partial = self.begin_try(name)?;
+        if let Err(error) = file_tree::copy(from, &partial) {
+            discard(&partial);
+            return Err(error.into());
+        }
+        let staging = self.files.join(staging_name(name));
+        file_tree::remove(&staging)?;
+        Ok(fs::rename(partial, staging)?)
     }
 
     /// Returns a new path for the folder, and deletes what earlier streams left. Those may still be running.

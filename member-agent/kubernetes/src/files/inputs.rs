@@ -107,9 +107,11 @@ pub(crate) fn copies(pod: &PodSpec, dataset_volume: Option<&Value>) -> Vec<Folde
         let is_writable_input = data.is_writable_in(pod.view());
         if dataset_volume.is_none() || is_writable_input {
             let source = match data.direct {
-                Some(direct) => {
-                    Source::Stored(TreeName { name: direct.digest.to_string(), bytes: direct.bytes })
-                }
+                Some(direct) => Source::Stored(TreeName {
+                    name: direct.digest.to_string(),
+                    bytes: direct.bytes,
+                    sub_path: None,
+                }),
                 None => Source::Cached(data.files.clone()),
             };
             copies.push(FolderCopy {

@@ -16,6 +16,8 @@ mod state;
 pub(crate) mod stream;
 mod template;
 
+use muster_backend::{ContainerState, ContainerStatus};
+
 pub use helper::run_files_helper;
 pub(crate) use inputs::{
     FolderCopy, Source, checkpoint_folder, copies, outputs_folder, staging, work_folder,
@@ -42,3 +44,12 @@ const WORKDIR: &str = "workdir";
 const CHECKPOINT: &str = "checkpoint";
 const WORKDIR_PATH: &str = "/muster/workdir";
 const OUTPUT_PATH: &str = "/muster/output";
+
+/// Whether a Pod holds its Node only for its helpers, which move its files before its program starts or after it ends.
+pub fn moves_files(containers: &[ContainerStatus]) -> bool {
+    let runs = |container: &&ContainerStatus| matches!(container.state, ContainerState::Running { .. });
+    let is_running = |name: &str| containers.iter().filter(runs).any(|container| container.name == name);
+    let program = containers.iter().find(|container| !container.init);
+    let has_exited = program.is_some_and(|program| matches!(program.state, ContainerState::Ended(_)));
+    is_running(LOADER) || (has_exited && is_running(KEEPER))
+}

@@ -3,13 +3,16 @@
 
 use std::path::Path;
 
-use muster_backend::{BackendError, DocumentKind, PodData, PodSpec, RefusalReason};
+use muster_backend::{BackendError, DocumentKind, PodData, PodSpec, RefusalReason, Restore};
 use serde_json::{Map, Value, json};
 
 use super::template_fields::{array, refused};
+use crate::files::LOADER;
 
 const VOLUME: &str = "muster-datasets";
 const FOLDER: &str = "/muster/datasets";
+/// Where the loader finds the agent's copy of a gang's checkpoint.
+pub(crate) const SHARED_CHECKPOINT: &str = "/muster/shared-checkpoint";
 
 /// The most of a job's datasets that the agent copies from its cache into each Pod, through the API server.
 pub(crate) const POD_COPY_MIB: u64 = 10_240;
@@ -23,8 +26,15 @@ pub(crate) fn path(data: &PodData) -> String {
     }
 }
 
-/// Gives all containers the datasets of the pod, and no others.
+/// Gives all containers the datasets of the pod, and no others. The loader also gets the agent's copy of the checkpoint.
 pub(crate) fn add(spec: &mut Map<String, Value>, pod: &PodSpec, volume: &Value) -> Result<(), BackendError> {
+    let checkpoint = match pod.checkpoint().and_then(|checkpoint| checkpoint.restore.as_ref()) {
+        Some(Restore::Tree(tree)) => tree.sub_path.as_deref(),
+        _ => None,
+    };
+    if pod.data.is_empty() && checkpoint.is_none() {
+        return Ok(());
+    }
     let mut volume = volume.clone();
     volume["name"] = json!(VOLUME);
     array(spec, "volumes")?.push(volume);
@@ -34,7 +44,11 @@ pub(crate) fn add(spec: &mut Map<String, Value>, pod: &PodSpec, volume: &Value) 
     };
     for list in ["initContainers", "containers"] {
         for container in array(spec, list)?.iter_mut().filter_map(Value::as_object_mut) {
+            let is_loader = container.get("name").is_some_and(|name| name == LOADER);
             let mounts = array(container, "volumeMounts")?;
+            if let Some(below) = checkpoint.filter(|_| is_loader) {
+                mounts.push(json!({"name": VOLUME, "mountPath": SHARED_CHECKPOINT, "subPath": below, "readOnly": true}));
+            }
             for data in &pod.data {
                 // The user's containers have the Pod's own copy there, which the loader makes from its mount.
                 let has_copy =
@@ -73,8 +87,8 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-/// Whether a volume is the dataset volume, a part of it, or a folder above it.
-fn overlaps(volume: &Value, datasets: &Value) -> bool {
+/// Whether a template's volume is one of the member's, a part of it, or a folder above it.
+pub(super) fn overlaps(volume: &Value, datasets: &Value) -> bool {
     let Some((kind, ours)) = datasets.as_object().and_then(|sources| sources.iter().next()) else {
         return false;
     };

@@ -56,9 +56,7 @@ pub(crate) fn manifest(
             add_environment(container, pod)?;
         }
     }
-    if let Some(volume) = dataset_volume
-        && !pod.data.is_empty()
-    {
+    if let Some(volume) = dataset_volume {
         datasets::add(&mut spec, pod, volume)?;
     }
     let mut own = own_annotations(pod)?;

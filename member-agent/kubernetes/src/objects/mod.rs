@@ -11,3 +11,4 @@ pub mod pull_secret;
 pub mod service_policy;
 pub mod site_files;
 pub mod template_fields;
+pub(crate) mod volumes;

@@ -25,7 +25,7 @@ use crate::objects::files_volume::NO_IMAGE;
 use crate::objects::gang::give_service;
 use crate::objects::manifest::{Fence, drop_product_selectors, intact, late_labels, manifest};
 use crate::objects::priority::{create_with_known_class, missing_class};
-use crate::objects::{pull_secret, service_policy, site_files};
+use crate::objects::{pull_secret, service_policy, site_files, volumes};
 use crate::wrapper;
 
 /// A gated Pod.
@@ -47,6 +47,7 @@ impl Inner {
             check_pod_security(&pod)?;
             self.calls.relabel_namespace(&pod, &self.owner).await.map_err(CallError::of_start)?;
         }
+        volumes::attach(&mut pod)?;
         give_service(&mut pod);
         use_copies(&mut pod.template, &pod.documents);
         if !self.view.node(&pod.node).is_some_and(|node| node.has_product_label) {

@@ -32,7 +32,10 @@ impl Attempt {
         if self.outlived_boot && !self.is_live() {
             return Some(self.ending(AttemptOutcome::Lost, None, PodStop::Stopped));
         }
+        // The job was enlarged meanwhile, or a pod was lost with its files. The rest needs a new place.
+        let is_over = self.freed_at.is_some() && !self.is_live();
         self.failure(now)
+            .or_else(|| is_over.then(|| self.ending(AttemptOutcome::Stopped, None, PodStop::Stopped)))
     }
 
     /// Whether the hub is moving the attempt but the move is not yet permitted here. The attempt runs normally
@@ -122,10 +125,12 @@ impl Attempt {
     /// Returns how many pods should run now. A work queue starts no more once one pod has completed.
     pub(crate) fn wanted_pods(&self) -> u32 {
         let Completion { parallelism, completions, .. } = self.desired.spec.completion;
-        let over = self.counts().succeeded.saturating_add(self.failed_indexes());
+        let working = self.working_pods().count() as u32;
+        let freed = self.live.len() as u32 - working;
+        let over = self.counts().succeeded.saturating_add(self.failed_indexes()).saturating_add(freed);
         match completions {
             Some(needed) => parallelism.min(needed.saturating_sub(over)),
-            None if over > 0 => u32::try_from(self.live_pods().count()).unwrap_or(u32::MAX).min(parallelism),
+            None if over > 0 => working.min(parallelism),
             None => parallelism,
         }
     }

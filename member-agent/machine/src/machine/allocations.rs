@@ -22,7 +22,8 @@ impl Machine {
             return true;
         }
         let Some(attempt) = self.attempts.get(&epoch) else { return true };
-        if attempt.ends.first.is_empty() || self.wants_pod(attempt, now).is_none() {
+        let has_exits = !attempt.ends.first.is_empty() || attempt.live_pods().any(|pod| pod.is_freed);
+        if !has_exits || self.wants_pod(attempt, now).is_none() {
             return true;
         }
         if attempt.is_live() && !attempt.is_gang() {

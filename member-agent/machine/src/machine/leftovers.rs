@@ -19,7 +19,7 @@ const REPORT_AFTER_MS: u64 = 10_000;
 impl Pod {
     /// Whether new pods must leave this live pod's GPUs alone.
     pub(crate) fn holds_gpus(&self) -> bool {
-        !self.is_abandoned || matches!(self.state, PodState::Running { .. })
+        !self.is_freed && (!self.is_abandoned || matches!(self.state, PodState::Running { .. }))
     }
 
     /// Abandons a pod of an attempt that is over, once its end is overdue.

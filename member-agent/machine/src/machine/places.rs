@@ -203,7 +203,7 @@ impl Attempt {
         for claim in &self.desired.claims {
             *left.entry((claim.pod_set, claim.node)).or_insert(0_u32) += claim.pods;
         }
-        for pod in self.live_pods().filter(|pod| is_counted(pod)) {
+        for pod in self.working_pods().filter(|pod| is_counted(pod)) {
             if let Some(left) = left.get_mut(&(self.set_of(pod.index), pod.node)) {
                 *left = left.saturating_sub(1);
             }
@@ -217,7 +217,7 @@ impl Attempt {
             return Vec::new();
         }
         let mut places = self.places(|_| false);
-        let mut pods: Vec<&Pod> = self.live_pods().collect();
+        let mut pods: Vec<&Pod> = self.live_pods().filter(|pod| pod.succeeded_at.is_none()).collect();
         pods.sort_by_key(|pod| pod.is_unplaced);
         let mut misplaced = Vec::new();
         for pod in pods {

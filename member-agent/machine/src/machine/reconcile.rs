@@ -101,6 +101,7 @@ impl Machine {
         if let Some(ending) = verdict {
             return self.end(epoch, ending, now, out);
         }
+        self.free_gpus_of(epoch, out);
         self.ask_to_accept(epoch, now, out);
         self.ask_to_move(epoch, now, out);
         if !self.stays_in_allocation(epoch, now, out) {
@@ -159,9 +160,9 @@ impl Machine {
 
     /// The index of the next pod, if this attempt may start one now; `Some(None)` where pods have none.
     pub(crate) fn wants_pod(&self, attempt: &Attempt, now: Clock) -> Option<Option<u32>> {
-        let live = attempt.live_pods().count();
         // The check that rules out most attempts on each tick comes first.
-        if live >= attempt.wanted_pods() as usize
+        if attempt.working_pods().count() >= attempt.wanted_pods() as usize
+            || attempt.freed_at.is_some()
             || attempt.live_pods().any(|pod| attempt.is_stale(pod))
             || !attempt.backoff_over(now)
             || !self.may_start(attempt, now)
@@ -228,9 +229,14 @@ impl Machine {
             Phase::Active => (PodStop::Stopped, attempt.desired.spec.grace.0, attempt.wanted_pods() as usize),
         };
         let surplus = attempt.surplus();
-        for (position, serial) in attempt.live.iter().enumerate() {
+        let is_active = attempt.is_active();
+        let mut counted = 0;
+        for serial in &attempt.live {
             let Some(pod) = attempt.pods.get_mut(serial) else { continue };
-            let is_surplus = position >= keep || surplus.contains(&pod.serial);
+            // A pod that only stores its files may already have a successor.
+            let counts = !is_active || pod.succeeded_at.is_none();
+            counted += usize::from(counts);
+            let is_surplus = (counts && counted > keep) || surplus.contains(&pod.serial);
             if is_surplus || pod.stop.is_some() || unknown_too_long(pod, now) {
                 demand_stop(epoch, pod, reason, grace_ms, now, out);
             }

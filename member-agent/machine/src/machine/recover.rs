@@ -74,6 +74,13 @@ impl Machine {
             }
             Record::Ending { epoch, ending } => self.replay_phase(epoch, Phase::Ending(ending)),
             Record::Ended { epoch, ended } => self.replay_phase(epoch, Phase::Ended(ended)),
+            Record::Freed { epoch, at } => {
+                if let Some(attempt) =
+                    self.attempts.get_mut(&epoch).filter(|_| !muster_model::mutant!(freeing_is_forgotten))
+                {
+                    attempt.freed_at = Some(at);
+                }
+            }
             Record::Taken { epoch } => {
                 let is_queued = self.has_own_queue();
                 if let Some(attempt) = self.attempts.get_mut(&epoch) {
@@ -127,6 +134,7 @@ fn snapshot_attempt(attempt: &Attempt, records: &mut Vec<Record>) {
     ends.sort_by_key(|(order, _)| *order);
     records.extend(ends.into_iter().map(|(_, record)| record));
     records.extend(attempt.faults.hang.clone().map(|hang| Record::Hung { epoch, hang }));
+    records.extend(attempt.freed_at.map(|at| Record::Freed { epoch, at }));
     match &attempt.phase {
         Phase::Active => {}
         Phase::Ending(ending) => records.push(Record::Ending { epoch, ending: ending.clone() }),

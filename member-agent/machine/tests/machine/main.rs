@@ -6,6 +6,7 @@ mod children;
 mod faults;
 mod fences;
 mod fetch;
+mod freeing;
 mod gangs;
 mod leftovers;
 mod moves;

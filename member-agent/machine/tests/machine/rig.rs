@@ -311,6 +311,7 @@ fn describe_record(record: &Record) -> String {
         }
         Record::Ending { epoch, ending } => format!("ending {} {}", epoch.0, outcome(&ending.outcome)),
         Record::Ended { epoch, .. } => format!("ended {}", epoch.0),
+        Record::Freed { epoch, .. } => format!("freed {}", epoch.0),
         Record::Hung { epoch, .. } => format!("hung {}", epoch.0),
         Record::Taken { epoch } => format!("taken {}", epoch.0),
         Record::Forgotten { epoch } => format!("forgotten {}", epoch.0),

@@ -24,7 +24,7 @@ use crate::gang_ports::Port;
 use crate::images::{InImages, Pulled};
 use crate::layout::{Layout, can_mount_surroundings};
 use crate::template::{self, Machine, PodPlan};
-use crate::{disk, files, own_command, own_inputs, surroundings};
+use crate::{disk, files, named_volumes, own_command, own_inputs, surroundings};
 
 /// Open file limit, enough for common training programs. Capped at the current hard limit.
 const OPEN_FILES: u64 = 1 << 20;
@@ -46,6 +46,7 @@ impl ProcessBackend {
         let layout = self.layout(&pod, &host);
         let pulled = if let Host::Images(pulled) = host { Some(pulled) } else { None };
         let mut warnings = Vec::new();
+        named_volumes::attach(&mut pod, self.isolation.can_fence(), &mut warnings)?;
         let cache = self.give_cache(&mut pod, &layout, pulled.as_ref(), &mut warnings)?;
         let room_bytes = disk::default_limit(&self.config.state).map_err(system("look at the disk"))?;
         let copied_bytes = own_inputs::choose(&mut pod, &layout, room_bytes, &mut warnings);
@@ -81,6 +82,7 @@ impl ProcessBackend {
         let mut spec = self.shim_spec(pod, plan, servers, !confidential.is_empty())?;
         // The limit is for what the program writes.
         spec.disk.pod_bytes = spec.disk.pod_bytes.map(|limit| limit.saturating_add(copied_bytes));
+        named_volumes::show(pod, &mut spec);
         spec.datasets.extend(cache);
         spec.datasets.extend(command.clone());
         spec.read_only.extend(command);

@@ -156,6 +156,8 @@ impl<'a> InImages<'a> {
 
         let mut mounts: Vec<Mount> = plan.mounts.drain(..).map(|mount| self.of_volume(mount)).collect();
         mounts.extend(pod.data.iter().map(|data| same_path(&data.files, true)));
+        let unmoved = crate::named_volumes::unmoved(pod);
+        mounts.extend(unmoved.map(|(path, is_read_only)| same_path(&path, is_read_only)));
         mounts.extend(self.shared());
         mounts.extend(self.of_program.iter().filter(|_| is_program).cloned());
         warnings.extend(lost_checkpoints(&plan.env, &mounts));
@@ -198,6 +200,11 @@ impl<'a> InImages<'a> {
         let MountSpec { volume, sub_path, target, read_only } = mount;
         let source = match volume.as_str() {
             "" => Source::Machine(sub_path),
+            // Like a dataset, it is then read-only with all that the machine has mounted in it.
+            path if Path::new(path).is_absolute() && read_only && sub_path.as_os_str().is_empty() => {
+                Source::Machine(path.into())
+            }
+            // The name of a named volume is its absolute path, which replaces the pod's.
             name => Source::Volume { folder: self.layout.pod().join(VOLUMES_FOLDER).join(name), sub_path },
         };
         Mount { source, target, is_read_only: read_only }

@@ -1,7 +1,7 @@
 //! Completes a staged pod with what only its node knows: variables, GPUs, the addresses of its peers, and its image.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use muster_model::{Surroundings, variable};
 use muster_shim::confidential::Confidential;
@@ -44,6 +44,7 @@ impl Setting<'_> {
             inherited.insert("TMPDIR".to_owned(), temporary.to_string_lossy().into_owned());
             spec.temporary = Some(temporary);
         }
+        let data_binds = data_binds(spec);
         for container in &mut spec.containers {
             container.log = self.dir.join(&container.log);
             container.env.remove(GPU_VARIABLES[0]);
@@ -63,7 +64,7 @@ impl Setting<'_> {
             self.put_muster_on_path(container, &inherited);
             if let Some(image) = self.task.images.get(&container.name) {
                 container.image_digest.clone_from(&image.digest);
-                let prefix = self.runtime_command(image, container, &spec.datasets);
+                let prefix = self.runtime_command(image, container, &data_binds);
                 for argv in std::iter::once(&mut container.argv).chain(&mut secret.argv) {
                     argv.splice(0..0, prefix.iter().cloned());
                 }
@@ -174,7 +175,7 @@ impl Setting<'_> {
         &self,
         image: &TaskImage,
         container: &ContainerSpec,
-        datasets: &[std::path::PathBuf],
+        data_binds: &[String],
     ) -> Vec<String> {
         let text = |path: &Path| path.to_string_lossy().into_owned();
         let mut words = vec![text(&image.runtime)];
@@ -195,15 +196,24 @@ impl Setting<'_> {
             );
         }
         let targets = container.mounts.iter().map(|mount| mount.target.as_path());
-        let folders = [self.dir].into_iter().chain(datasets.iter().map(AsRef::as_ref)).chain(targets);
+        let folders = [text(self.dir)].into_iter().chain(data_binds.iter().cloned()).chain(targets.map(text));
         let surroundings =
             self.surroundings().map(|folder| format!("{}:{}", folder.display(), Surroundings::ROOT));
-        for bind in folders.map(text).chain(surroundings).chain(image.binds.iter().cloned()) {
+        for bind in folders.chain(surroundings).chain(image.binds.iter().cloned()) {
             words.extend(["--bind".to_owned(), bind]);
         }
         words.push(text(&image.file));
         words
     }
+}
+
+/// Returns Apptainer's binds for a pod's datasets and volumes. It keeps them read-only where the shim cannot.
+fn data_binds(spec: &ShimSpec) -> Vec<String> {
+    let bind = |path: &PathBuf| match spec.read_only.contains(path) {
+        true => format!("{0}:{0}:ro", path.display()),
+        false => path.display().to_string(),
+    };
+    spec.datasets.iter().map(bind).collect()
 }
 
 /// Apptainer passes only variables with its prefix into a clean environment, and lets them override the image's.

@@ -18,6 +18,7 @@ mod outputs;
 mod provenance;
 mod quotas;
 mod transfers;
+mod volumes;
 
 use std::sync::Arc;
 

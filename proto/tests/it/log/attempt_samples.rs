@@ -70,6 +70,7 @@ pub fn reports() -> Vec<AttemptReport> {
         closed: vec![],
         gpu_use: None,
         faults: None,
+        freed_at: None,
     };
     states.into_iter().enumerate().map(report).collect()
 }

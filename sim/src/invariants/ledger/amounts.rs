@@ -93,6 +93,7 @@ fn due(rates: &[HourlyRate], attempt: &Attempt, run: &Run) -> Option<MicroUsd> {
     let Some(start) = attempt.state.started() else { return Some(MicroUsd(0)) };
     // A Run hides an end before its grant, which a member with a slow clock may report.
     let end = run.end.filter(|end| *end > run.start)?;
+    let end = attempt.held_until(end);
     if rates.len() > CostMeter::OLD_RATES_MAX {
         return None;
     }

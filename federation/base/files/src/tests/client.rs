@@ -45,7 +45,7 @@ impl LossyHub {
         let answer = match parts[..] {
             ["uploads", _] => {
                 *self.is_open.lock() = true;
-                Value::Null
+                to_json(&muster_api::files::OpenedUpload::default())
             }
             ["uploads", _, "packs"] if is_open => {
                 let offer: PackOffer = serde_json::from_slice(&body).unwrap();

@@ -35,7 +35,7 @@ impl JobSpec {
         declared: Option<&Checkpoint>,
         record: Option<&CheckpointRecord>,
     ) -> Option<Checkpoint> {
-        if self.checkpoint_dir().is_none() {
+        if !self.has_checkpoint_folder() {
             return declared.cloned();
         }
         if record.is_some_and(|record| record.problem.is_some()) {

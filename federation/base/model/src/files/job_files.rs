@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::{Added, CheckpointDir, ContentDigest, Keep, setup_words};
+use crate::{Added, CheckpointDir, ContentDigest, Keep, VolumeCheckpoint, VolumeUse, setup_words};
 
 /// The files that travel with a job. They apply to the first container of each pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -17,6 +17,10 @@ pub struct JobFiles {
     pub checkpoint: Added<Option<CheckpointDir>>,
     /// The changed files of the working folder that are stored at a pod's end.
     pub keep: Added<Option<Keep>>,
+    /// The named volumes. Unlike the rest, they apply to all containers.
+    pub volumes: Added<Vec<VolumeUse>>,
+    /// The checkpoint folder, if it lies on a volume. `checkpoint` is then absent.
+    pub volume_checkpoint: Added<Option<VolumeCheckpoint>>,
 }
 
 /// How much a job depends on its outputs.
@@ -42,6 +46,11 @@ impl JobFiles {
             || self.setup.is_some()
             || self.checkpoint.is_some()
             || self.outputs == Some(Outputs::Required)
+    }
+
+    /// Whether the job needs a hub and an agent that know [`crate::log::level::VOLUMES`].
+    pub fn needs_volumes(&self) -> bool {
+        self.volumes.is_set() || self.volume_checkpoint.is_set()
     }
 
     /// Whether the job would go wrong on an agent from before [`crate::log::level::KEPT_FILES`]. Such an agent stores no named

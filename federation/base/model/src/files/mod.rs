@@ -12,3 +12,5 @@ pub mod pack;
 pub mod registry;
 pub mod transfer;
 pub mod tree;
+pub mod volume;
+mod volume_lookups;

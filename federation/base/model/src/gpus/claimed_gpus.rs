@@ -72,6 +72,9 @@ impl Put {
         if level < crate::log::level::IMAGES {
             std::sync::Arc::make_mut(job).constraints.image = crate::Added::default();
         }
+        if level < crate::log::level::VOLUMES && job.constraints.demands.claims.is_set() {
+            std::sync::Arc::make_mut(job).constraints.demands.claims = crate::Added::default();
+        }
         if level < crate::log::level::BATCH_SCRIPTS {
             std::sync::Arc::make_mut(job).constraints.demands.batch = crate::Added::default();
         }

@@ -99,6 +99,8 @@ pub struct UseTotals {
     pub peak_memory_bytes: u64,
     /// Whether the GPUs were simulated.
     pub is_simulated: bool,
+    /// The GPU-milliseconds that pods held while their files moved. They need no samples.
+    pub waited_gpu_ms: crate::Added<u64>,
 }
 
 impl UseReport {

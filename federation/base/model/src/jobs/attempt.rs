@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use crate::{
     Assignment, Checkpoint, ChildProgress, CostMeter, DurationMs, Epoch, FinishReason, Incarnation, Key,
-    MicroUsd, PlacementSpec, PodClaim, RentedGpus, SavedProgress, Silence, StopReason, TimeMs, Uid,
-    UseTotals,
+    MicroUsd, PlacementSpec, PodClaim, RentedGpus, Resources, SavedProgress, Silence, StopReason, TimeMs,
+    Uid, UseTotals,
 };
 
 /// An attempt that may be alive.
@@ -41,6 +41,17 @@ pub struct Attempt {
     pub recorded_faults: u32,
     /// Those of its Nodes that are quarantined. Apply copies them from the member, so that the agent is told.
     pub quarantined: Vec<u32>,
+    /// Set once its programs have succeeded, and it only stores their files. Its assignment then requests nothing.
+    pub freed: Option<Box<Freed>>,
+}
+
+/// The resources that an attempt gave back before its end (decision 0168).
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Freed {
+    /// When its last program ended.
+    pub at: TimeMs,
+    /// The requests of its assignment until then.
+    pub requests: Vec<Resources>,
 }
 
 impl Attempt {
@@ -61,7 +72,18 @@ impl Attempt {
             progress: None,
             recorded_faults: 0,
             quarantined: Vec::new(),
+            freed: None,
         }
+    }
+
+    /// Returns the request of one pod of each pod set, as it was granted.
+    pub fn granted_requests(&self) -> &[Resources] {
+        self.freed.as_ref().map_or(&self.assignment.requests, |freed| &freed.requests)
+    }
+
+    /// Returns `at`, or the time at which it freed its GPUs if that was earlier.
+    pub fn held_until(&self, at: TimeMs) -> TimeMs {
+        self.freed.as_ref().map_or(at, |freed| freed.at.min(at))
     }
 
     /// Returns the current hourly price. The assignment keeps the price of the placement.
@@ -138,6 +160,7 @@ impl Hash for Attempt {
             progress,
             recorded_faults,
             quarantined,
+            freed,
         } = self;
         (epoch, assignment, granted_at, incarnation, state).hash(hasher);
         if let Some(checkpoint) = checkpoint {
@@ -160,6 +183,9 @@ impl Hash for Attempt {
         }
         if *recorded_faults > 0 || !quarantined.is_empty() {
             (recorded_faults, quarantined).hash(hasher);
+        }
+        if let Some(freed) = freed {
+            freed.hash(hasher);
         }
     }
 }
@@ -265,6 +291,8 @@ pub struct AttemptReport {
     pub gpu_use: Option<Box<UseTotals>>,
     /// The failures that its Nodes may have caused.
     pub faults: Option<Arc<crate::AttemptFaults>>,
+    /// When its last program ended, if it will start no further pod and only stores files.
+    pub freed_at: Option<TimeMs>,
 }
 
 /// A grant as its member holds it: enough for a hub that does not know of it to take it over.

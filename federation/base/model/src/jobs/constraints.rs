@@ -69,6 +69,8 @@ pub struct Demands {
     pub prefers_amd64: bool,
     /// The demands of a batch script.
     pub batch: crate::Added<BatchDemands>,
+    /// The demands of a job with claims.
+    pub claims: crate::Added<crate::ClaimDemands>,
 }
 
 /// The effects of a job's [`crate::BatchOptions`] on its placement.

@@ -81,7 +81,7 @@ impl JobSpec {
 
     /// Whether the job loses little when its allocation ends, even if its `Placement` has no checkpoints.
     pub fn outlasts_allocations(&self) -> bool {
-        self.checkpoint_dir().is_some() || self.rules.serving.is_some()
+        self.has_checkpoint_folder() || self.rules.serving.is_some()
     }
 
     /// Returns the names of the Datasets that the job reads: those of its `options`, its models and its inputs.

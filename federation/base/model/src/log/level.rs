@@ -8,7 +8,7 @@ mod needs;
 pub use self::needs::{agent_level_of, level_of, level_of_fault};
 
 /// The highest level that this version supports. An entry that needs more stops the replica.
-pub const FEATURE_LEVEL: u32 = 71;
+pub const FEATURE_LEVEL: u32 = 73;
 
 /// Members whose clocks drift get a condition.
 pub const DRIFT_ALARMS: u32 = 1;
@@ -191,3 +191,7 @@ pub const PROVENANCE: u32 = 69;
 pub const PIPELINE_HOLDS: u32 = 70;
 /// A retry knows the Jobs before it, and completes their results.
 pub const RETRY_SERIES: u32 = 71;
+/// Members offer named volumes, and jobs use them.
+pub const VOLUMES: u32 = 72;
+/// An attempt frees its GPUs while it stores its outputs, and Runs record the GPU time that waited for files.
+pub const FREED_GPUS: u32 = 73;

@@ -50,6 +50,8 @@ pub enum Capability {
     Modules,
     /// Its pods reach the hub, and can get `muster`.
     HubAccess,
+    /// It runs no command outside an image, although it is no cluster.
+    OnlyImages,
 }
 
 /// A set of capabilities. It keeps the bits of newer agents.

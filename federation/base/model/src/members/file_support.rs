@@ -12,12 +12,17 @@ pub struct FileSupport {
     pub pod_copy_mib: Option<u64>,
     /// A sentence on why pods cannot have working folders, setup scripts or outputs. Empty if they can.
     pub refusal: Arc<str>,
+    /// The named volumes of its entry.
+    pub volumes: Vec<crate::Volume>,
 }
 
 impl FileSupport {
     /// Whether the agent reported nothing.
     pub fn is_empty(&self) -> bool {
-        self.disk.is_empty() && self.pod_copy_mib.is_none() && self.refusal.is_empty()
+        self.disk.is_empty()
+            && self.pod_copy_mib.is_none()
+            && self.refusal.is_empty()
+            && self.volumes.is_empty()
     }
 }
 
@@ -27,5 +32,6 @@ impl Hash for FileSupport {
         if !self.is_empty() {
             (&self.disk, self.pod_copy_mib, &self.refusal).hash(state);
         }
+        self.volumes.iter().for_each(|volume| volume.hash(state));
     }
 }

@@ -33,6 +33,8 @@ pub const KEEP: &str = "muster.sh/keep";
 /// The models that the job reads, separated by commas. Keys for gateways have the same name as their
 /// audience.
 pub const MODELS: &str = "muster.sh/models";
+/// The named volumes that the job uses, each `NAME` or `NAME:PATH`, separated by commas.
+pub const VOLUMES: &str = "muster.sh/volumes";
 /// The folder that Muster stores and restores.
 pub const CHECKPOINT_DIR: &str = "muster.sh/checkpoint-dir";
 /// The time for which a checkpoint's files must stay unchanged.

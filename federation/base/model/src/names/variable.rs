@@ -20,6 +20,8 @@ pub const INPUT_PREFIX: &str = "MUSTER_INPUT_";
 pub const DATASET_PREFIX: &str = "MUSTER_DATASET_";
 /// Begins the variable with the path of each model.
 pub const MODEL_PREFIX: &str = "MUSTER_MODEL_";
+/// Begins the variable with the path of each volume that the job's annotation names.
+pub const VOLUME_PREFIX: &str = "MUSTER_VOLUME_";
 /// If a replica sets a variable such as `MUSTER_PORT_8080`, it gets the port that stands for that one.
 pub const PORT_PREFIX: &str = "MUSTER_PORT_";
 /// The UUIDs of the pod's real GPUs on a process member, separated by commas.

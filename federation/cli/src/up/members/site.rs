@@ -45,6 +45,7 @@ impl MemberEntry {
         if self.hub_access == Some(true) && self.is_cluster() && self.fence.is_none() {
             return Err("hubAccess: Pods get `muster` from fence.image; add a fence to the entry".to_owned());
         }
+        self.site_volumes()?;
         self.slurm_settings()?;
         self.team_cache()?;
         self.check_images()?;
@@ -57,6 +58,7 @@ impl MemberEntry {
         let mut settings = BackendSettings::default();
         settings.site.team_cache = self.team_cache()?;
         settings.site.hub_access = self.hub_access;
+        settings.site.volumes = self.site_volumes()?.into();
         settings.process.has_limits = self.limits;
         settings.slurm = self.slurm_settings()?;
         let mut paths = Vec::new();

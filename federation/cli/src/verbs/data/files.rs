@@ -44,10 +44,10 @@ pub async fn require_kept_files(api: &Api, features: &str) -> Result<(), Failure
     require(api, features, |document| document["components"]["schemas"].get("PodPart").is_some()).await
 }
 
-/// Fails if the hub would ignore a job's wish for hub access.
-pub async fn require_hub_access(api: &Api) -> Result<(), Failure> {
-    require(api, "jobs with hub access", |document| {
-        document["x-features"].as_array().into_iter().flatten().any(|feature| feature == "hubAccess")
+/// Fails if the hub does not list the key of features that have no route. It would ignore their annotations.
+pub async fn require_feature(api: &Api, key: &str, features: &str) -> Result<(), Failure> {
+    require(api, features, |document| {
+        document["x-features"].as_array().into_iter().flatten().any(|feature| feature == key)
     })
     .await
 }
@@ -91,8 +91,9 @@ impl Hub for Api {
         let is_pack = uri.rsplit('/').nth(1) == Some("packs");
         let content_type = if is_pack { "application/octet-stream" } else { JSON };
         let body = (!body.is_empty()).then_some((content_type, body));
-        // Each small tree takes four reads, and a handshake costs more than any of them.
-        let api = if method == Method::GET { self.with_kept_connections() } else { self.clone() };
+        // A new connection costs two round trips and starts slowly. Reads, offers and packs can all be sent again.
+        let may_repeat = method == Method::GET || is_pack || uri.ends_with("/packs");
+        let api = if may_repeat { self.with_kept_connections() } else { self.clone() };
         let reply = if is_pack {
             let exchange = async { collect(Api::send(&api, method, &uri, "*/*", body).await?).await };
             let late = |_| Failure::unreachable("a pack did not arrive within 10 minutes; check the network");

@@ -11,3 +11,4 @@ pub mod serve;
 pub mod servers;
 pub mod services;
 pub mod store;
+pub mod volume;

@@ -150,6 +150,21 @@ fn gap_warnings(answer: &CostReport) -> impl Iterator<Item = String> {
     })
 }
 
+/// Returns the lines below the table.
+fn totals(answer: &CostReport, paint: Paint) -> String {
+    let total = paint.tone(Tone::Strong, &dollars(&harmless(&answer.total)));
+    let mut out = format!("\n{total} since {} until {}\n", harmless(&answer.since), harmless(&answer.until));
+    if answer.rows.iter().any(is_measured) {
+        let label = if answer.simulated { " (simulated)" } else { "" };
+        out.push_str(&format!("{} of it on idle GPUs{label}\n", dollars(&harmless(&answer.idle))));
+    }
+    let waited: f64 = answer.rows.iter().filter_map(|row| row.waited_gpu_hours.parse::<f64>().ok()).sum();
+    if waited > 0.0 {
+        out.push_str(&format!("{waited:.3} GPU hours waited for files to move\n"));
+    }
+    out
+}
+
 fn table(answer: &CostReport, wide: bool, paint: Paint) -> String {
     let row = |row: &CostRow| {
         let mut cells = vec![
@@ -169,6 +184,11 @@ fn table(answer: &CostReport, wide: bool, paint: Paint) -> String {
         if wide {
             let share = row.useful_share.as_ref().and_then(|share| share.parse::<f64>().ok());
             cells.push(share.map_or_else(|| "-".to_owned(), |share| format!("{:.1}%", share * 100.0)));
+            cells.push(if row.waited_gpu_hours.is_empty() {
+                "-".to_owned()
+            } else {
+                harmless(&row.waited_gpu_hours)
+            });
         }
         cells
     };
@@ -178,20 +198,11 @@ fn table(answer: &CostReport, wide: bool, paint: Paint) -> String {
     let more = LINES.map(|(_, title)| title).into_iter().chain(["LOST GPU H", "OF IT OPEN"]);
     header.extend(wide.then_some(more).into_iter().flatten());
     header.push("IDLE");
-    header.extend(wide.then_some("USEFUL"));
+    header.extend(wide.then_some(["USEFUL", "WAITED GPU H"]).into_iter().flatten());
     let mut out = grid(&header, &rows);
     // A job with two labels counts under both, so a total would be meaningless.
     if answer.by != "label" {
-        let total = paint.tone(Tone::Strong, &dollars(&harmless(&answer.total)));
-        out.push_str(&format!(
-            "\n{total} since {} until {}\n",
-            harmless(&answer.since),
-            harmless(&answer.until)
-        ));
-        if answer.rows.iter().any(is_measured) {
-            let label = if answer.simulated { " (simulated)" } else { "" };
-            out.push_str(&format!("{} of it on idle GPUs{label}\n", dollars(&harmless(&answer.idle))));
-        }
+        out.push_str(&totals(answer, paint));
     }
     for warning in gap_warnings(answer) {
         out.push_str(&format!("{}\n", paint.tone(Tone::Warn, &warning)));
@@ -228,9 +239,9 @@ mod tests {
         "#]]
         .assert_eq(&table(&answer, false, Paint::default()));
         expect![[r#"
-            TEAM     RUNS   OPEN   GPU HOURS   COST     COMPUTE   EGRESS   WASTE   TRANSFER   QUEUE   LOST GPU H   OF IT OPEN   IDLE    USEFUL
-            vision   3      1      12.500      $15.00   $14.00    $1.00    -       -          -       0.000        $3.00        $4.20   100.0%
-            <none>   1      0      0.100       $0.50    $0.50     -        -       -          -       0.100        $0.00        -       -
+            TEAM     RUNS   OPEN   GPU HOURS   COST     COMPUTE   EGRESS   WASTE   TRANSFER   QUEUE   LOST GPU H   OF IT OPEN   IDLE    USEFUL   WAITED GPU H
+            vision   3      1      12.500      $15.00   $14.00    $1.00    -       -          -       0.000        $3.00        $4.20   100.0%   -
+            <none>   1      0      0.100       $0.50    $0.50     -        -       -          -       0.100        $0.00        -       -        -
         "#]]
         .assert_eq(&table(&answer, true, Paint::default()).lines().take(3).map(|l| format!("{l}\n")).collect::<String>());
     }

@@ -254,6 +254,7 @@ mod tests {
             model delete
             store
             store remove
+            volume list
             status
             kubeconfig
             user add

@@ -46,10 +46,13 @@ impl WritePacks for Nowhere {
 
 /// Fails if the object depends on its files, and the hub would ignore them.
 pub async fn check_hub(api: &Api, object: &Value) -> Result<(), Failure> {
-    if object["metadata"]["annotations"][annotation::HUB_ACCESS] == "true" {
-        return files::require_hub_access(api).await;
-    }
     let annotations = annotations_pointer(object).and_then(|pointer| object.pointer(pointer));
+    if annotations.is_some_and(|annotations| annotations[annotation::VOLUMES].is_string()) {
+        return files::require_feature(api, "volumes", "named volumes").await;
+    }
+    if object["metadata"]["annotations"][annotation::HUB_ACCESS] == "true" {
+        return files::require_feature(api, "hubAccess", "jobs with hub access").await;
+    }
     if annotations.is_some_and(|annotations| annotations[annotation::CHECKPOINT_DIR].is_string()) {
         return files::require_route(api, routes::CHECKPOINTS.path, "checkpoint folders").await;
     }

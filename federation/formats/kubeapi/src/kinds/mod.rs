@@ -87,6 +87,7 @@ pub use stored::reread::reread;
 pub use stored::rows::Rows;
 pub use stored::select::{annotation, labels, selects};
 pub use stored::team_settings::mlflow_uri;
+pub use stored::volumes::checkpoint_on_volume;
 pub use stored::warning::Warning;
 pub use stored::written_status::written_status;
 pub use strict::strict_errors;

@@ -78,7 +78,7 @@ test('a version is promoted after a preview, unless its alias has moved meanwhil
 test('the store lists what uses the quota, and removes a dataset with its files', async (t) => {
   const tab = await site.logIn(t);
   await tab.visit('#/store?namespace=default');
-  await shows(tab.main, /default uses .* of 20/);
+  await shows(tab.main, /default uses .* of [\d.]+ [GT]iB/);
   await shows(tab.panel('Stored files'), 'job/train');
   await tab.checkAccessibility();
   await tab.main.getByRole('button', { name: 'Remove model/iris@1' }).click();

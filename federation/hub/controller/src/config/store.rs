@@ -47,6 +47,16 @@ impl Default for StoreConfig {
 }
 
 impl StoreConfig {
+    /// Returns the settings for a replica with a disk of this size. A fifth of it stays for the log and the history.
+    pub fn for_disk(disk_bytes: u64) -> StoreConfig {
+        let usual = StoreConfig::default();
+        let disk_mib = u32::try_from(disk_bytes >> 20).unwrap_or(u32::MAX);
+        let max_mib = disk_mib.saturating_sub(usual.reserve_mib.max(disk_mib / 5));
+        // A namespace can take twice its quota on disk. On a small disk, one large upload matters more than that.
+        let namespace_mib = (max_mib / 5 * 2).max(usual.namespace_mib.min(max_mib));
+        StoreConfig { max_mib, namespace_mib, ..usual }
+    }
+
     /// Whether nothing is set. Such a configuration is not written, so that older versions can read the file.
     pub fn is_default(&self) -> bool {
         *self == StoreConfig::default()

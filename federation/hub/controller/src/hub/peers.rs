@@ -399,6 +399,7 @@ fn endpoint(address: &Address) -> Endpoint {
         .keep_alive_timeout(Duration::from_secs(5))
         // hyper takes a connection for idle if only one response holds it, as a forwarded log does.
         .keep_alive_while_idle(true)
+        .max_frame_size(muster_proto::federation::HTTP2_FRAME_BYTES)
         .initial_stream_window_size(8 << 20)
         .initial_connection_window_size(16 << 20)
 }

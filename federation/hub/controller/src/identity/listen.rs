@@ -12,6 +12,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
 use muster_chaos_inject::{Effects, FaultyStream};
+use muster_proto::federation::{FILES_PROTOCOL, HTTP2_FRAME_BYTES};
 use muster_strangers::{Strangers, Visitor};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
@@ -33,6 +34,17 @@ const CONNECTIONS_MAX: usize = 49_152;
 const STREAMS_MAX: u32 = 2_048;
 /// Another replica forwards the requests and watches of all its users over one connection.
 const REPLICA_STREAMS_MAX: u32 = 32_768;
+
+const WINDOWS: Windows = Windows { stream_bytes: 1 << 20, connection_bytes: 8 << 20 };
+/// A whole pack fits into one round trip.
+const FILES_WINDOWS: Windows = Windows { stream_bytes: 9 << 20, connection_bytes: 18 << 20 };
+
+/// The bytes that an HTTP/2 peer may send before they are read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Windows {
+    stream_bytes: u32,
+    connection_bytes: u32,
+}
 
 /// Request extension that identifies the connection's peer.
 #[derive(Clone, Debug)]
@@ -64,8 +76,10 @@ pub async fn serve(
             }
             // Only users have many requests at a time on one connection.
             let has_many = auth == ClientAuth::Optional && tls.get_ref().1.alpn_protocol() == Some(b"h2");
+            let is_for_files = is_own && tls.get_ref().1.alpn_protocol() == Some(FILES_PROTOCOL);
+            let windows = if is_for_files { FILES_WINDOWS } else { WINDOWS };
             let stream = if has_many { Either::Left(JoinedWrites::new(tls)) } else { Either::Right(tls) };
-            serve_connection(stream, connection, visitor, router, cancel).await;
+            serve_connection(stream, connection, windows, visitor, router, cancel).await;
         }
     };
     accept(listener, &cancel, serve_one).await;
@@ -74,7 +88,7 @@ pub async fn serve(
 /// Serves a port without TLS or identities until it is cancelled.
 pub async fn serve_plain(listener: TcpListener, router: MethodRouter, cancel: CancellationToken) {
     let serve_one = |tcp: TcpStream, _: SocketAddr, visitor: Arc<Visitor>| {
-        serve_connection(tcp, Connection { peer: None }, visitor, router.clone(), cancel.clone())
+        serve_connection(tcp, Connection { peer: None }, WINDOWS, visitor, router.clone(), cancel.clone())
     };
     accept(listener, &cancel, serve_one).await;
 }
@@ -142,6 +156,7 @@ async fn handshake(
 async fn serve_connection(
     io: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     connection: Connection,
+    windows: Windows,
     visitor: Arc<Visitor>,
     router: MethodRouter,
     cancel: CancellationToken,
@@ -160,8 +175,11 @@ async fn serve_connection(
         .max_concurrent_streams(if is_replica { REPLICA_STREAMS_MAX } else { STREAMS_MAX })
         .keep_alive_interval(Duration::from_secs(10))
         .keep_alive_timeout(Duration::from_secs(10))
-        .initial_stream_window_size(1 << 20)
-        .initial_connection_window_size(8 << 20);
+        .initial_stream_window_size(windows.stream_bytes)
+        .initial_connection_window_size(windows.connection_bytes);
+    if is_replica || windows == FILES_WINDOWS {
+        builder.http2().max_frame_size(HTTP2_FRAME_BYTES);
+    }
     builder.http1().timer(TokioTimer::new()).header_read_timeout(Duration::from_secs(30));
     let served = builder.serve_connection_with_upgrades(TokioIo::new(io), TowerToHyperService::new(service));
     tokio::pin!(served);

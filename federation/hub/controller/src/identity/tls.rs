@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use muster_proto::federation::FILES_PROTOCOL;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
@@ -94,7 +95,8 @@ impl TlsMaterial {
         config.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
         config.alpn_protocols = match auth {
-            ClientAuth::Optional | ClientAuth::Members => vec![b"h2".to_vec(), b"http/1.1".to_vec()],
+            ClientAuth::Optional => vec![b"h2".to_vec(), b"http/1.1".to_vec()],
+            ClientAuth::Members => vec![FILES_PROTOCOL.to_vec(), b"h2".to_vec(), b"http/1.1".to_vec()],
             ClientAuth::Required => vec![b"h2".to_vec()],
         };
         Ok(config)

@@ -177,6 +177,15 @@ impl Store {
         result
     }
 
+    /// Returns this disk's copy of a pack as it is, for a reader that hashes it anyway. Without one, it acts like `read`.
+    pub async fn read_unverified(&self, key: &PackKey) -> Result<Bytes, Error> {
+        self.check_outage()?;
+        match self.disk.packs.read(key).await {
+            Ok(bytes) => Ok(bytes),
+            Err(_) => self.read(key).await,
+        }
+    }
+
     /// Looks for an intact copy of a pack on this disk, in the bucket and at the other replicas.
     pub(super) async fn find(&self, key: &PackKey) -> Result<Bytes, Error> {
         self.check_outage()?;
@@ -289,6 +298,9 @@ impl Store {
 
     async fn serve_replica(&self, request: FilesRequest) -> Result<Bytes, Error> {
         self.check_outage()?;
+        if request.method == "HEAD" {
+            return Ok(self.disk.bytes_above_reserve().to_string().into());
+        }
         let key = parse_uri(&request.uri).ok_or_else(|| Error::invalid("the URI names no pack"))?;
         let is_named = !request.upload.is_empty();
         let upload = is_named.then(|| Key::new(kinds::TREE, &key.namespace, &request.upload));

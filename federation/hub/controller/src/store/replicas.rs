@@ -4,6 +4,7 @@
 //!  GET    returns a pack from the replica's own disk
 //!  PUT    stores a pack
 //!  POST   fetches all packs of the tree with this root, and answers when it has them
+//!  HEAD   returns the bytes that the replica's disk has above its reserve, in decimal. It has no URI
 //! ```
 
 use std::collections::BTreeMap;
@@ -26,6 +27,7 @@ use tonic::transport::Channel;
 use crate::hub::Hub;
 
 const PACK_TIMEOUT: Duration = Duration::from_secs(15);
+const ROOM_TIMEOUT: Duration = Duration::from_secs(2);
 const TREE_TIMEOUT: Duration = Duration::from_secs(600);
 /// Packs on their way to one replica. A slower replica misses the others, and fetches them later.
 const PUSHES_MAX: usize = 32;
@@ -95,6 +97,18 @@ impl Replicas {
         let post = FilesRequest { upload: upload.name.to_string(), ..request("POST", root) };
         let replies = self.settled().iter().map(|replica| replica.send(post.clone(), TREE_TIMEOUT)).collect();
         self.majority(own, replies).await
+    }
+
+    /// Returns the room that most replicas have, given this one's. `None` if one does not say, as an older one does not.
+    pub async fn room_of_majority(&self, own: u64) -> Option<u64> {
+        let ask = FilesRequest { method: "HEAD".to_owned(), ..FilesRequest::default() };
+        let replies = self.settled().into_iter().map(|replica| replica.send(ask.clone(), ROOM_TIMEOUT));
+        let mut rooms = vec![own];
+        for answer in futures::future::try_join_all(replies).await.ok()? {
+            rooms.push(std::str::from_utf8(&answer).ok()?.parse().ok()?);
+        }
+        rooms.sort_unstable();
+        Some(rooms[(rooms.len() - 1) / 2])
     }
 
     fn others(&self) -> Vec<Replica> {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use muster_core::State;
-use muster_files::{Error, Pack, PackKey};
+use muster_files::{Error, PACK_BYTES_MAX, Pack, PackKey};
 use muster_model::{Answer, Command, ContentDigest, FaultKind, Key, RemoveTree, TreeCommand, TreePurpose};
 use muster_store::{Arrival, Limits, Outlook, PackSizes, Shortage, Usage, spare_trees, trees};
 use tokio::sync::Mutex;
@@ -59,6 +59,27 @@ impl Room {
         self.limits().check_size(bytes).map_err(refusal)?;
         let mut books = self.books.lock().await;
         self.make_room(&mut books, upload, purpose).await
+    }
+
+    /// Whether an upload of this size would exceed a limit if the store had none of its packs, and trees shared none.
+    pub fn is_tight(&self, state: &State, namespace: &str, bytes: u64) -> bool {
+        let Limits { quota_bytes, cap_bytes } = self.limits();
+        state.stored_bytes(Some(namespace)).saturating_add(bytes) > quota_bytes
+            || state.stored_bytes(None).saturating_add(bytes) > cap_bytes
+    }
+
+    /// Returns the room on most replicas' disks, with that of the files that give way, if it is known to be less than `bytes`.
+    ///
+    /// Disks without any room refuse the first pack themselves, and that refusal names them.
+    pub async fn disks_short_of(&self, state: &State, bytes: u64) -> Option<u64> {
+        let own = self.store.disk.bytes_above_reserve();
+        if self.store.bucket.is_some() || own >= bytes {
+            return None;
+        }
+        let free =
+            self.store.replicas.room_of_majority(own).await.filter(|free| *free >= PACK_BYTES_MAX as u64)?;
+        let with_removable = self.outlook(state, "").await.ok()?.disk_room_bytes?;
+        Some(free.saturating_add(with_removable.saturating_sub(own))).filter(|room| *room < bytes)
     }
 
     /// Charges packs to an upload's namespace, or refuses them with 507.

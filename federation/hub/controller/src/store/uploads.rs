@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures::future::{BoxFuture, Shared};
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use muster_api::files::{MissingPacks, SignedUrl};
-use muster_files::{Content, Error, Manifest, PACK_BYTES_MAX, Pack, PackKey, PackStore};
+use muster_files::{Content, Error, Manifest, PACK_BYTES_MAX, Pack, PackKey, PackStore, packs_at_a_time};
 use muster_kubeapi::status::Status;
 use muster_model::{Key, Tree, TreePurpose, mutant};
 use parking_lot::Mutex;
@@ -26,8 +26,8 @@ use super::turns::Turns;
 const CHECK_PATIENCE: Duration = Duration::from_secs(10);
 /// Manifests in memory at a time.
 const MANIFESTS_MAX: usize = 2;
-/// The bytes that are hashed and copied to other replicas at a time. More would delay the heartbeats on the same threads.
-const STORING_BYTES_MAX: usize = 3 * PACK_BYTES_MAX;
+/// The largest packs that a small machine hashes and copies to other replicas at a time. More would delay its heartbeats.
+const STORING_PACKS: usize = 3;
 /// Packs of one request that are looked up at a time.
 const LOOKUPS_MAX: usize = 32;
 /// A lease allows one pack for each so many bytes, and some more. This bounds the memory for tiny packs.
@@ -65,7 +65,7 @@ impl Uploads {
             curves,
             open: Mutex::default(),
             manifests,
-            puts: Turns::new(STORING_BYTES_MAX),
+            puts: Turns::new(packs_at_a_time(STORING_PACKS) * PACK_BYTES_MAX),
         }
     }
 

@@ -108,7 +108,11 @@ fn ended(key: &Key, run: &Run) -> Entry {
         exit_code: run.exit_code,
         gpus: gpus(gpu_milli),
         cost: run.cost.iter().map(|line| line.amount).sum::<MicroUsd>().to_string(),
-        idle_cost: run.gpu_use.as_ref().map(|_| run.idle_cost(gpu_ms).to_string()),
+        idle_cost: run
+            .gpu_use
+            .as_ref()
+            .filter(|totals| totals.measured_gpu_ms > 0)
+            .map(|_| run.idle_cost(gpu_ms).to_string()),
         use_percent: run.gpu_use.as_ref().and_then(|totals| totals.percent()),
         lost_gpu_seconds: run.lost_gpu_ms / 1000,
     };

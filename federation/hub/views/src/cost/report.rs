@@ -61,6 +61,7 @@ impl Row {
             open: self.open.runs,
             gpu_hours: thousandths(all.gpu_ms / 3600),
             lost_gpu_hours: thousandths(all.lost_gpu_ms / 3600),
+            waited_gpu_hours: thousandths(all.waited_gpu_ms / 3600),
             useful_share: (all.gpu_ms.saturating_sub(all.lost_gpu_ms) * 1000)
                 .checked_div(all.gpu_ms)
                 .map(thousandths),

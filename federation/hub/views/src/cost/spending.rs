@@ -100,6 +100,7 @@ impl<'a> Spending<'a> {
         sums.gpu_ms = by_time(whole.gpu_ms);
         sums.measured_gpu_ms = by_time(whole.measured_gpu_ms);
         sums.idle_gpu_ms = by_time(whole.idle_gpu_ms);
+        sums.waited_gpu_ms = by_time(whole.waited_gpu_ms);
         // The lost work is the last that was done.
         sums.lost_gpu_ms = (sums.gpu_ms + whole.lost_gpu_ms).saturating_sub(whole.gpu_ms);
         let (part, all) = self.metered(time).unwrap_or((elapsed.into(), length.into()));
@@ -144,6 +145,8 @@ pub struct Sums {
     pub gpu_ms: u128,
     /// GPU-milliseconds of work that was lost.
     pub lost_gpu_ms: u128,
+    /// GPU-milliseconds that were held while files moved.
+    pub waited_gpu_ms: u128,
     /// GPU-milliseconds that have samples.
     pub measured_gpu_ms: u128,
     /// GPU-milliseconds that were idle.
@@ -163,6 +166,7 @@ impl Sums {
             runs: u64::from(!run.is_pool_overhead()),
             gpu_ms: gpu_ms.into(),
             lost_gpu_ms: run.lost_gpu_ms.into(),
+            waited_gpu_ms: (*used.waited_gpu_ms).into(),
             // The agent's clock and the hub's differ a little, and a part must not exceed the whole.
             measured_gpu_ms: used.measured_gpu_ms.min(gpu_ms).into(),
             idle_gpu_ms: used.idle_gpu_ms.min(gpu_ms).into(),
@@ -198,6 +202,7 @@ impl Sums {
         self.lines.iter_mut().zip(other.lines).for_each(|(line, more)| *line += more);
         self.gpu_ms += other.gpu_ms;
         self.lost_gpu_ms += other.lost_gpu_ms;
+        self.waited_gpu_ms += other.waited_gpu_ms;
         self.measured_gpu_ms += other.measured_gpu_ms;
         self.idle_gpu_ms += other.idle_gpu_ms;
         self.idle += other.idle;
@@ -211,6 +216,7 @@ impl Sums {
         self.lines.iter_mut().zip(other.lines).for_each(|(line, less)| *line -= less);
         self.gpu_ms = self.gpu_ms.saturating_sub(other.gpu_ms);
         self.lost_gpu_ms = self.lost_gpu_ms.saturating_sub(other.lost_gpu_ms);
+        self.waited_gpu_ms = self.waited_gpu_ms.saturating_sub(other.waited_gpu_ms);
         self.measured_gpu_ms = self.measured_gpu_ms.saturating_sub(other.measured_gpu_ms);
         self.idle_gpu_ms = self.idle_gpu_ms.saturating_sub(other.idle_gpu_ms);
         self.idle -= other.idle;

@@ -214,6 +214,12 @@ fn summary(object: &Object, job: &Job, pods: &[PodProblem]) -> String {
                     let reason = attempt.waiting.as_ref().map_or(&place.because, |waiting| &waiting.message);
                     format!("starts on {}: {reason}", place.member)
                 }
+                AttemptState::Running { .. } if attempt.freed.is_some() => {
+                    format!(
+                        "its program has succeeded and its GPUs are free; {} is storing its files",
+                        place.member
+                    )
+                }
                 AttemptState::Running { since } => {
                     format!("runs on {} since {since}: {}", place.member, place.because)
                 }

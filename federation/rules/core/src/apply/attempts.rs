@@ -99,6 +99,8 @@ impl Step<'_> {
         }
         if starts_late {
             self.cancel_withdrawal(&object);
+        } else if let Some(at) = report.freed_at {
+            self.free_gpus(&object, at);
         }
     }
 

@@ -21,10 +21,10 @@ impl Step<'_> {
             return None;
         }
         let declared = self.state.declared_checkpoint(job);
-        match job.job()?.spec.checkpoint_dir() {
-            Some(_) => Some(Arc::new(CheckpointDir::settings(declared))),
-            None => declared.cloned().map(Arc::new),
+        if job.job()?.spec.has_checkpoint_folder() {
+            return Some(Arc::new(CheckpointDir::settings(declared)));
         }
+        declared.cloned().map(Arc::new)
     }
 
     /// Returns the region of a job's attempt if it is the first to write checkpoints of a known size.

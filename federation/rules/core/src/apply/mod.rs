@@ -16,6 +16,7 @@ mod denials;
 mod dependencies;
 mod exchange;
 mod faults;
+mod freed;
 mod game_days;
 mod grants;
 mod idle;

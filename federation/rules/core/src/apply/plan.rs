@@ -298,6 +298,15 @@ impl Step<'_> {
 
     /// Frees the claims of an attempt or reservation that was already removed from its job.
     pub(super) fn give_claims(&mut self, assignment: &Assignment) {
+        self.give_to_nodes(assignment, claimed(assignment));
+    }
+
+    /// Gives back what the pods of an assignment request. They still count towards their Nodes' limits on pods.
+    pub(super) fn give_resources(&mut self, assignment: &Assignment) {
+        self.give_to_nodes(assignment, claimed(assignment).map(|taken| Taken { pods: 0, ..taken }));
+    }
+
+    fn give_to_nodes(&mut self, assignment: &Assignment, taken: impl Iterator<Item = Taken>) {
         let overcommitted = self
             .state
             .get(&Key::cluster(assignment.member.as_str()))
@@ -308,7 +317,7 @@ impl Step<'_> {
                 recount(&mut cluster.status, &held);
                 return;
             }
-            for Taken { node, pods, amount } in claimed(assignment) {
+            for Taken { node, pods, amount } in taken {
                 cluster.status.nodes.give_pods(node, pods, &amount);
                 if muster_model::mutant!(gpu_counted_twice) {
                     cluster.status.nodes.give_pods(node, pods, &amount);

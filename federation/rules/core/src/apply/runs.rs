@@ -99,8 +99,10 @@ impl Step<'_> {
         let Some(object) = self.state.load(&price.job) else { return };
         let rate = HourlyRate { since: self.time, hourly: price.hourly };
         let rates_max = self.rates_max();
+        // The price may have been proposed before the attempt freed its GPUs.
+        let is_repriced = |attempt: &Attempt| attempt.freed.is_none() && attempt.hourly() != rate.hourly;
         let object = self.change_job(&object, |job| {
-            if let Some(attempt) = job.attempt.as_mut().filter(|attempt| attempt.hourly() != rate.hourly) {
+            if let Some(attempt) = job.attempt.as_mut().filter(|attempt| is_repriced(attempt)) {
                 let first = CostMeter::new(attempt.assignment.hourly);
                 let start = attempt.state.started();
                 attempt.meter.get_or_insert_with(|| Box::new(first)).set(rate, start, rates_max);

@@ -8,7 +8,7 @@ use muster_model::{
 };
 
 use super::State;
-use crate::ledger::{Bill, accrual, rent, requests};
+use crate::ledger::{Bill, accrual, granted, rent};
 
 /// The cost so far of a live attempt or a pool member, in the form in which it will be booked.
 #[derive(Clone, Debug)]
@@ -78,7 +78,7 @@ impl State {
             queue: charge.map(|charge| Arc::clone(&charge.local_queue)).unwrap_or_default(),
             cluster_queue: charge.map(|charge| Arc::clone(&charge.cluster_queue)).unwrap_or_default(),
             at: job.meta.created,
-            requests: requests(&attempt.assignment),
+            requests: granted(attempt),
             gpu_model: attempt.assignment.gpu_model.clone(),
         }
     }

@@ -59,6 +59,7 @@ impl Hub {
             closed,
             gpu_use: None,
             faults: None,
+            freed_at: None,
         };
         let member = attempt.assignment.member.clone();
         self.at(at).ok(Command::ReportAttempts {

@@ -38,6 +38,7 @@ fn report_closed(world: &mut World, closed: Vec<PodClaim>) {
         closed,
         gpu_use: None,
         faults: None,
+        freed_at: None,
     };
     let member = MemberName::new("a");
     world.ok(Command::ReportAttempts { member, incarnation: incarnation(1), reports: vec![report] });

@@ -68,6 +68,7 @@ fn report(world: &mut World, state: ReportedState, completed: &str) {
         closed: Vec::new(),
         gpu_use: None,
         faults: None,
+        freed_at: None,
     };
     let member = attempt.assignment.member.clone();
     world.ok(Command::ReportAttempts { member, incarnation: incarnation(1), reports: vec![report] });

@@ -277,6 +277,7 @@ fn stale(world: &mut World, name: &str, epoch: u64) {
         closed: Vec::new(),
         gpu_use: None,
         faults: None,
+        freed_at: None,
     };
     let command = |reports| Command::ReportAttempts {
         member: MemberName::new("a"),

@@ -127,6 +127,7 @@ fn the_ledger_has_the_use_and_the_idle_money_of_a_run() {
     let totals = UseTotals { idle_gpu_ms: DurationMs::HOUR.0 / 4, ..UseTotals::default() };
     let at = started.plus(DurationMs::HOUR);
     let report = AttemptReport {
+        freed_at: None,
         job: job_key("x"),
         uid: Uid(100),
         epoch: epoch(&world),

@@ -136,6 +136,7 @@ fn compute_counts_from_the_reported_start_to_the_end() {
             closed: Vec::new(),
             gpu_use: None,
             faults: None,
+            freed_at: None,
         };
         world.apply(Command::ReportAttempts {
             member: MemberName::new("a"),

@@ -13,6 +13,7 @@ mod dependencies;
 mod exchanges;
 mod fault_options;
 mod faults;
+mod freed;
 mod gangs;
 mod histories;
 mod idle;

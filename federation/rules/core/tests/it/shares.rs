@@ -79,6 +79,7 @@ impl Fleet {
             closed: Vec::new(),
             gpu_use: None,
             faults: None,
+            freed_at: None,
         };
         change(&mut report);
         let member = attempt.assignment.member.clone();

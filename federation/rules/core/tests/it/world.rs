@@ -184,10 +184,16 @@ impl World {
 
     /// A report of the job's attempt, if it has one, by its member.
     pub fn report(&mut self, name: &str, state: ReportedState) {
+        let Some(report) = self.report_of(name, state) else { return };
+        let member = self.job(name).unwrap().attempt.as_ref().unwrap().assignment.member.clone();
+        self.ok(Command::ReportAttempts { member, incarnation: incarnation(1), reports: vec![report] });
+    }
+
+    pub fn report_of(&self, name: &str, state: ReportedState) -> Option<AttemptReport> {
         let key = job_key(name);
-        let Some(object) = self.state.get(&key) else { return };
-        let Some(attempt) = object.job().and_then(|job| job.attempt.as_deref()) else { return };
-        let report = AttemptReport {
+        let object = self.state.get(&key)?;
+        let attempt = object.job()?.attempt.as_deref()?;
+        Some(AttemptReport {
             job: key,
             uid: object.meta.uid,
             epoch: attempt.epoch,
@@ -200,9 +206,8 @@ impl World {
             closed: Vec::new(),
             gpu_use: None,
             faults: None,
-        };
-        let member = attempt.assignment.member.clone();
-        self.ok(Command::ReportAttempts { member, incarnation: incarnation(1), reports: vec![report] });
+            freed_at: None,
+        })
     }
 
     pub fn ended(&mut self, name: &str, outcome: AttemptOutcome) {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use muster_core::State;
-use muster_model::{JobRequest, JobSpec, Key, PlacementChoice, PlacementSpec, Status, kinds, mutant};
+use muster_model::{JobRequest, JobSpec, Key, Kind, PlacementChoice, PlacementSpec, Status, kinds, mutant};
 
 /// The spec with which a past job is replayed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,7 +22,12 @@ impl Resolved {
         }
         let exists = |kind, name: &str| today.get(&Key::new(kind, namespace, name)).is_some();
         spec.rules.models.retain(|used| today.pinned(namespace, used).is_ok());
-        spec.constraints.volume_claims.retain(|name| exists(kinds::VOLUME_CLAIM, name));
+        let is_offered = |name: &str| {
+            let mut clusters =
+                today.list(&Kind::new(kinds::CLUSTER), None, None).filter_map(|object| object.cluster());
+            clusters.any(|cluster| cluster.volume(namespace, name).is_some())
+        };
+        spec.constraints.volume_claims.retain(|name| exists(kinds::VOLUME_CLAIM, name) || is_offered(name));
         // A replayed job arrives when it was released, and its inputs are long gone.
         spec.rules.chain = None;
         let mut is_partial = spec != *request.spec;

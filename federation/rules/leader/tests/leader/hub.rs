@@ -189,6 +189,7 @@ impl Hub {
             closed: Vec::new(),
             gpu_use: None,
             faults: None,
+            freed_at: None,
         }
     }
 }

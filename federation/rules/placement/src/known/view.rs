@@ -42,8 +42,8 @@ pub struct View {
     quotas: Quotas,
     placements: BTreeMap<Key, Arc<PlacementSpec>>,
     datasets: BTreeMap<Key, Arc<Dataset>>,
-    /// The member of each bound PersistentVolumeClaim.
-    volumes: BTreeMap<Key, MemberName>,
+    /// The PersistentVolumeClaims, each with its member once it is bound.
+    volumes: BTreeMap<Key, Option<MemberName>>,
     /// Transfers that are known, open or not, by dataset.
     transfers: BTreeMap<Key, BTreeMap<MemberName, Arc<Transfer>>>,
     wait_costs: BTreeMap<Arc<str>, MicroUsd>,
@@ -284,7 +284,12 @@ impl View {
 
     /// The member that a PersistentVolumeClaim is bound to.
     pub(crate) fn volume_member(&self, namespace: &str, claim: &str) -> Option<MemberName> {
-        self.volumes.get(&Key::new(kinds::VOLUME_CLAIM, namespace, claim)).cloned()
+        self.volumes.get(&Key::new(kinds::VOLUME_CLAIM, namespace, claim))?.clone()
+    }
+
+    /// Whether the hub has a PersistentVolumeClaim of this name, which hides any named volume.
+    pub(crate) fn has_claim(&self, namespace: &str, claim: &str) -> bool {
+        self.volumes.contains_key(&Key::new(kinds::VOLUME_CLAIM, namespace, claim))
     }
 
     /// The transfers of a dataset, by their targets.
@@ -321,8 +326,8 @@ impl View {
                 }
             }
             kinds::VOLUME_CLAIM => {
-                let member = object.and_then(|claim| claim.volume_member());
-                self.gained_if(|view| replace(&mut view.volumes, key, member.cloned()));
+                let member = object.map(|claim| claim.volume_member().cloned());
+                self.gained_if(|view| replace(&mut view.volumes, key, member));
             }
             kinds::TRANSFER => self.set_transfer(key, object.and_then(|object| object.transfer())),
             kinds::PRICE_BOOK => {

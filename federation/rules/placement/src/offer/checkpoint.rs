@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use muster_model::{CostKind, DurationMs, Location, MicroUsd};
+use muster_model::{Cluster, CostKind, DurationMs, Location, MicroUsd, level};
 
 use super::cost::{PricedLine, Quote, transfer_time};
 use crate::known::prices::Prices;
@@ -22,7 +22,8 @@ struct Trip<'a> {
 
 impl Quote {
     /// Adds the lines for checkpoints whose size and region are known.
-    pub(super) fn add_checkpoints(&mut self, prices: &Prices, demand: &Demand, place: &Location) {
+    pub(super) fn add_checkpoints(&mut self, prices: &Prices, demand: &Demand, cluster: &Cluster) {
+        let place = &cluster.spec.location;
         let Some(checkpoint) = demand.options.checkpoint.as_ref().filter(|it| it.size_bytes > 0) else {
             return;
         };
@@ -35,7 +36,9 @@ impl Quote {
         let place = &Location { zone: None, ..place.clone() };
         if demand.changed_checkpoint_bytes.is_some() {
             // Each pod of a gang restores the whole checkpoint folder.
-            let bytes = bytes.saturating_mul(pods(demand).into());
+            let downloads =
+                if shares_downloads(cluster) && demand.spec.shares_checkpoints() { 1 } else { pods(demand) };
+            let bytes = bytes.saturating_mul(downloads.into());
             self.add_restore(prices, demand, Trip { bytes, from: store, to: place });
         } else if first_region.is_some() {
             self.add_restore(prices, demand, Trip { bytes, from: store, to: place });
@@ -82,4 +85,9 @@ impl Quote {
         let basis = Basis::UnpricedCheckpoints { from: trip.from.clone(), to: trip.to.clone() };
         self.add(CostKind::Egress, MicroUsd(0), basis);
     }
+}
+
+/// Whether the pods of a gang get copies of one download. On a cluster, they need its dataset volume for that.
+fn shares_downloads(cluster: &Cluster) -> bool {
+    cluster.status.agent_level.0 >= level::VOLUMES && cluster.status.file_support.pod_copy_mib.is_none()
 }

@@ -80,7 +80,7 @@ impl Quote {
                 None => quote.add_data(prices, demand, needed, &spec.location)?,
             }
         }
-        quote.add_checkpoints(prices, demand, &spec.location);
+        quote.add_checkpoints(prices, demand, cluster);
         quote.add_queue_wait(demand, cluster, gpus)?;
         if let Some(ahead) = &demand.ahead {
             quote.add_outputs(prices, ahead, &spec.location);

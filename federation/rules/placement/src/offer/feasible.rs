@@ -13,6 +13,7 @@ use super::cost::Quote;
 use super::deadline;
 use super::health::check_excluded_gpus;
 use super::node_subsets::{NodeSubset, one_value, subsets, taint_on_gpus};
+use super::storage::{has_volumes, runs_with_volumes};
 use super::whole_nodes;
 use crate::known::member::Member;
 use crate::known::prices::Prices;
@@ -249,6 +250,9 @@ fn runs_template(demand: &Demand, member: &Member) -> Result<(), Rejected> {
     if takes_any_template || muster_model::mutant!(refused_templates_are_placed) {
         return Ok(());
     }
+    if let Some(verdict) = runs_with_volumes(demand, cluster) {
+        return verdict;
+    }
     match (&constraints.needs_kubernetes, &constraints.needs_mounts) {
         (Some(_), _) if constraints.image.suffices && cluster.has(Capability::Images) => Ok(()),
         (Some(why), _) if constraints.image.suffices => Err(Rejected::NeedsImages(Arc::clone(why))),
@@ -283,15 +287,6 @@ fn reaches_hub(demand: &Demand, member: &Member) -> Result<(), Rejected> {
 /// A job that cannot start would otherwise occupy each member that its pool buys for other jobs.
 fn is_no_misfit(demand: &Demand, member: &Member) -> Result<(), Rejected> {
     if demand.barred.iter().any(|name| *name == member.name()) { Err(Rejected::Misfit) } else { Ok(()) }
-}
-
-fn has_volumes(demand: &Demand, member: &Member) -> Result<(), Rejected> {
-    match demand.volumes.iter().find(|(_, bound)| *bound != member.name()) {
-        Some((claim, bound)) => {
-            Err(Rejected::VolumeElsewhere { claim: Arc::clone(claim), member: bound.clone() })
-        }
-        None => Ok(()),
-    }
 }
 
 fn matches_cluster_selector(demand: &Demand, member: &Member) -> Result<(), Rejected> {

@@ -17,5 +17,7 @@ pub fn kind_of(namespace: &str, spec: &JobSpec) -> u128 {
     let nodes = (&spec.gpu_model, labels);
     let features = (&constraints.image, &constraints.demands, level::agent_level_of(spec));
     let volumes = (&constraints.needs_kubernetes, &constraints.needs_mounts, &constraints.volume_claims);
-    ClassId::of(&(namespace, pods, &spec.placement, nodes, features, volumes)).0
+    let kind = ClassId::of(&(namespace, pods, &spec.placement, nodes, features, volumes)).0;
+    // Kinds are stored, so those of jobs without named volumes must stay the same.
+    if spec.volumes().is_empty() { kind } else { ClassId::of(&(kind, spec.volumes())).0 }
 }

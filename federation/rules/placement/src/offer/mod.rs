@@ -15,4 +15,5 @@ pub mod node_subsets;
 pub mod resolve;
 pub mod score;
 mod site_queue;
+mod storage;
 mod whole_nodes;

@@ -11,3 +11,4 @@ pub mod rejected;
 pub mod smaller;
 pub mod split;
 pub mod text;
+pub mod volume;

@@ -14,6 +14,7 @@ use muster_model::{
 
 use super::claim::ClaimProblem;
 use super::data::DataProblem;
+use super::volume::VolumeProblem;
 use crate::reason::other_job::OtherJob;
 
 /// The reason why one member, or every member, cannot run a job. `Display` gives the text.
@@ -65,6 +66,8 @@ pub enum Rejected {
         /// The member that has the volume.
         member: MemberName,
     },
+    /// An obstacle that comes from a named volume.
+    Volume(VolumeProblem),
     /// An obstacle that comes from dynamic resource allocation.
     Claim(ClaimProblem),
     /// A taint that the job does not tolerate.
@@ -345,6 +348,7 @@ impl Rejected {
             | Rejected::AvoidsArm
             | Rejected::Misfit
             | Rejected::VolumeElsewhere { .. }
+            | Rejected::Volume(_)
             | Rejected::Taint(_)
             | Rejected::NodeTaint(_) => 6,
             Rejected::SpotForbidden

@@ -11,6 +11,7 @@ use muster_model::{
 
 use super::ahead::Ahead;
 use super::datasets::NeededData;
+use super::volumes::{NeededVolume, needed_volumes};
 use crate::known::view::View;
 use crate::packing::usage::GpuUse;
 use crate::reason::basis::DurationSource;
@@ -29,6 +30,8 @@ pub struct Demand {
     pub datasets: Vec<NeededData>,
     /// Its bound PersistentVolumeClaims, each with the member that has the volume.
     pub volumes: Vec<(Arc<str>, MemberName)>,
+    /// The named volumes that it needs.
+    pub named_volumes: Vec<NeededVolume>,
     /// The expected run time, without saved work.
     pub duration: DurationMs,
     /// The source of `duration`.
@@ -90,6 +93,7 @@ impl Demand {
             options,
             datasets,
             volumes: spec.constraints.volume_claims.iter().filter_map(bound).collect(),
+            named_volumes: needed_volumes(view, namespace, spec).map_err(Rejected::Volume)?,
             duration,
             duration_source,
             wait_cost_per_hour,
@@ -101,7 +105,7 @@ impl Demand {
             hourly: LowestPrices::default(),
             ahead: None,
         };
-        if spec.checkpoint_dir().is_some() {
+        if spec.has_checkpoint_folder() {
             demand.expect_checkpoints(spec.rules.share_of.and_then(|job| view.checkpoints(job)))?;
         }
         if let Some(saved) = spec.rules.share_of.and_then(|job| view.saved_work(job)) {

@@ -5,3 +5,4 @@ pub mod application;
 pub mod datasets;
 pub mod demand;
 pub mod routes;
+pub mod volumes;

@@ -220,6 +220,7 @@ fn cluster(words: &[&str]) -> Status {
             refusal: if words.contains(&"nofiles") { "simulated".into() } else { "".into() },
             disk: option(words, "disk=").unwrap_or_default().into(),
             pod_copy_mib: option(words, "podCopy=").map(|text| text.parse().expect("MiB")),
+            volumes: option(words, "volumes=").map(crate::volumes::offers).unwrap_or_default(),
         },
         node_labels: NodeLabels(Arc::new(
             pairs(words, "nodes:").into_iter().map(|(key, value)| node_label(key, &value)).collect(),

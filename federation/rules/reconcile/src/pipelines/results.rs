@@ -132,8 +132,9 @@ pub fn writes(turn: &mut Turn<'_>, step: &Step, record: &Record) -> Vec<Command>
     let (state, namespace) = (turn.state, &turn.owner.key.namespace);
     // The files of a volume have no digest, and a step may be run only to change them.
     let job = state.load(&Key::job(namespace, &record.job));
+    let spec = job.as_ref().and_then(|job| Some(&job.job()?.spec));
     let has_volumes =
-        job.is_some_and(|job| job.job().is_some_and(|job| !job.spec.constraints.volume_claims.is_empty()));
+        spec.is_some_and(|spec| !spec.constraints.volume_claims.is_empty() || !spec.volumes().is_empty());
     if may_cache(turn.run.caching, step, record) && !has_volumes {
         let key = Record::cache_key(namespace, &record.fingerprint);
         commands.push(hidden(key, record.document(), None, state, turn.uids));

@@ -15,6 +15,7 @@ fn totals() -> Box<UseTotals> {
         idle_gpu_ms: 1,
         peak_memory_bytes: 3,
         is_simulated: true,
+        waited_gpu_ms: Added(0),
     })
 }
 
@@ -50,6 +51,7 @@ fn use_in_a_report() {
         closed: Vec::new(),
         gpu_use: Some(totals()),
         faults: None,
+        freed_at: None,
     };
     let command = Command::ReportAttempts {
         member: MemberName::new("a"),

@@ -111,7 +111,8 @@ fn lessons() -> Of<Arc<PoolLessons>> {
         file_support: each!(FileSupport {
             disk: text(),
             pod_copy_mib: any::<Option<u64>>(),
-            refusal: text()
+            refusal: text(),
+            volumes: proptest::strategy::Just(Vec::new())
         }),
     });
     let misfit = each!(Misfit { kind: any::<u128>(), job: key(), uid: uid(), reason: text() });

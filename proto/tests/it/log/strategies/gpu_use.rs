@@ -17,6 +17,7 @@ pub fn totals() -> Of<Option<Box<UseTotals>>> {
         idle_gpu_ms: any::<u64>(),
         peak_memory_bytes: any::<u64>(),
         is_simulated: any::<bool>(),
+        waited_gpu_ms: any::<u64>().prop_map(Added),
     });
     option::of(totals.prop_map(Box::new)).boxed()
 }

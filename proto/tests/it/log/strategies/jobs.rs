@@ -61,7 +61,9 @@ fn constraints() -> Of<Constraints> {
             prefers_amd64: any::<bool>(),
             batch: any::<[bool; 3]>().prop_map(|[has_options, whole_nodes, all_memory]| Added(
                 BatchDemands { has_options, whole_nodes, all_memory }
-            ))
+            )),
+            claims: each!(ClaimDemands { volumes_suffice: any::<bool>(), needs_image: any::<bool>() })
+                .prop_map(Added)
         })
         .prop_map(Added),
         image: each!(ImageUse { key: option::of(any::<u32>().prop_map(ImageKey)), suffices: any::<bool>() })
@@ -391,6 +393,7 @@ pub fn attempt() -> Of<Attempt> {
         progress: option::of(super::checkpoints::progress()),
         recorded_faults: any::<u32>(),
         quarantined: vec(any::<u32>(), 0..3),
+        freed: option::of(each!(Freed { at: time(), requests: vec(resources(), 0..3) }).prop_map(Box::new)),
     })
 }
 
@@ -441,5 +444,6 @@ pub fn attempt_report() -> Of<AttemptReport> {
         closed: vec(claim(), 0..3),
         gpu_use: super::gpu_use::totals(),
         faults: option::of(super::health::attempt_faults().prop_map(Arc::new)),
+        freed_at: option::of(time()),
     })
 }

@@ -146,11 +146,25 @@ pub fn job_files() -> Of<JobFiles> {
         checkpoint: option::of(super::checkpoints::dir()).prop_map(Added),
         keep: option::of(each!(Keep { has_files: any::<bool>(), patterns: vec(text(), 0..3) }))
             .prop_map(Added),
+        volumes: vec(each!(VolumeUse { name: text(), mount: option::of(text()) }), 0..3).prop_map(Added),
+        volume_checkpoint: option::of(each!(VolumeCheckpoint { volume: text(), path: text() }))
+            .prop_map(Added),
     })
 }
 
 pub fn file_support() -> Of<FileSupport> {
-    let reported =
-        each!(FileSupport { disk: text(), pod_copy_mib: option::of(any::<u64>()), refusal: text() });
+    let volume = each!(Volume {
+        name: text(),
+        path: text(),
+        is_read_only: any::<bool>(),
+        is_shared: any::<bool>(),
+        namespaces: vec(text(), 0..3)
+    });
+    let reported = each!(FileSupport {
+        disk: text(),
+        pod_copy_mib: option::of(any::<u64>()),
+        refusal: text(),
+        volumes: vec(volume, 0..3)
+    });
     option::of(reported).prop_map(Option::unwrap_or_default).boxed()
 }

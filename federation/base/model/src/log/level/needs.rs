@@ -91,6 +91,7 @@ pub fn agent_level_of(spec: &JobSpec) -> u32 {
         (spec.rules.serving.as_ref().is_some_and(|serving| *serving.links_ports), LANGUAGE_MODELS),
         (spec.rules.checkpoint_layout.is_some() || spec.rules.checkpoint_has_kind, CHECKPOINT_FOLDERS),
         (spec.rules.files.as_ref().is_some_and(|files| files.needs_kept_files()), KEPT_FILES),
+        (spec.rules.files.as_ref().is_some_and(|files| files.needs_volumes()), VOLUMES),
         (spec.rules.hang_timeout.is_some(), HANGS),
         (spec.rules.delegation.is_some(), HUB_ACCESS),
         (spec.rules.chain.as_ref().is_some_and(|chain| chain.has_inputs()), DEPENDENCIES),
@@ -126,6 +127,7 @@ fn is_of_slurm(change: &crate::CapacityChange) -> bool {
 fn level_of_capacity(change: &crate::CapacityChange) -> u32 {
     highest([
         (change.hardware.queue.iter().any(crate::SiteQueue::tells_of_others), BATCH_SCRIPTS),
+        (!change.file_support.volumes.is_empty(), VOLUMES),
         (is_of_slurm(change), SLURM),
         (!change.hardware.images.is_empty(), IMAGES),
         (change.hardware.is_set(), NODE_HEALTH),
@@ -144,6 +146,7 @@ fn level_of_adoption(adopt: &crate::Adopt) -> u32 {
     let crate::Adopt { capacity, held } = adopt;
     highest([
         (capacity.hardware.queue.iter().any(crate::SiteQueue::tells_of_others), BATCH_SCRIPTS),
+        (!capacity.file_support.volumes.is_empty(), VOLUMES),
         (is_of_slurm(capacity), SLURM),
         (!capacity.hardware.images.is_empty(), IMAGES),
         (capacity.hardware.is_set(), NODE_HEALTH),
@@ -156,6 +159,8 @@ fn level_of_adoption(adopt: &crate::Adopt) -> u32 {
 
 fn level_of_report(report: &AttemptReport) -> u32 {
     highest([
+        (report.freed_at.is_some(), FREED_GPUS),
+        (report.gpu_use.as_ref().is_some_and(|totals| totals.waited_gpu_ms.is_set()), FREED_GPUS),
         (report.faults.is_some(), NODE_HEALTH),
         (report.gpu_use.is_some(), GPU_USE),
         (!report.closed.is_empty(), CLAIM_EXCHANGES),
@@ -298,6 +303,8 @@ fn level_of_job(spec: &JobSpec) -> u32 {
         ),
         (dependencies.any(|dependency| dependency.path.is_set()), KEPT_FILES),
         (spec.rules.serving.as_ref().is_some_and(|serving| *serving.links_ports), LANGUAGE_MODELS),
+        (spec.rules.files.as_ref().is_some_and(|files| files.needs_volumes()), VOLUMES),
+        (spec.constraints.demands.claims.is_set(), VOLUMES),
         (spec.constraints.demands.is_set(), DEMANDS),
         (spec.rules.serving.as_ref().is_some_and(|serving| serving.spread.is_set()), FLEET_SERVING),
         (spec.constraints.demands.batch.is_set(), BATCH_SCRIPTS),

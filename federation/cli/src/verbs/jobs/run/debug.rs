@@ -11,6 +11,7 @@ use clap::Args;
 use http::Method;
 use muster_api::routes;
 use muster_api::url::escape;
+use muster_kubeapi::kinds::checkpoint_on_volume;
 use muster_kubeapi::manifests::indexes::Indexes;
 use muster_kubeapi::manifests::{retry, sweep};
 use muster_model::{IndexSet, annotation};
@@ -159,6 +160,13 @@ async fn resume(origin: &Origin, copy: &mut Value) -> Result<(), Failure> {
         warn(
             "muster: warning: the job's checkpoints are in its --checkpoint-path, and the copy gets none of them",
         );
+    }
+    if let Some(shared) = checkpoint_on_volume(copy) {
+        let (path, volume) = (harmless(&shared.path), harmless(&shared.volume));
+        warn(&format!(
+            "muster: warning: {path} on the volume {volume} is no copy; a save there changes the job's own checkpoints"
+        ));
+        return Ok(());
     }
     let Some(folder) = annotated(copy, annotation::CHECKPOINT_DIR).map(harmless) else { return Ok(()) };
     let name = &origin.run.job;

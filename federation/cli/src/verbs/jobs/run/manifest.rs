@@ -110,6 +110,9 @@ pub struct PodArgs {
     /// Model that the job reads, at $MUSTER_MODEL_NAME or at PATH; may be repeated
     #[arg(long, value_name = "NAME@ALIAS[:PATH]", help_heading = FILES)]
     model: Vec<String>,
+    /// Volume of `muster volume list` that the job uses, at $MUSTER_VOLUME_NAME or at PATH; may be repeated
+    #[arg(long, value_name = "NAME[:PATH]", help_heading = FILES)]
+    volume: Vec<String>,
     /// Environment variable; may be repeated
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = variable, help_heading = VARIABLES)]
     pub(super) env: Vec<(String, String)>,
@@ -362,6 +365,7 @@ impl JobArgs {
             (annotation::PLACEMENT_SPEC, (!options.is_empty()).then(|| json!(options).to_string())),
             (annotation::SWEEP, (!axes.is_empty()).then(|| json!(axes).to_string())),
             (annotation::MODELS, (!self.pod.model.is_empty()).then(|| self.pod.model.join(","))),
+            (annotation::VOLUMES, (!self.pod.volume.is_empty()).then(|| self.pod.volume.join(","))),
             (annotation::HUB_ACCESS, self.pod.hub_access.then(|| "true".to_owned())),
             (annotation::WORKDIR, self.pod.workdir.clone()),
             (annotation::SETUP, if self.stdin { None } else { self.pod.setup.clone() }),

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use clap::Args;
+use muster_kubeapi::kinds::checkpoint_on_volume;
 use muster_kubeapi::manifests::indexes::Indexes;
 use muster_kubeapi::manifests::retry;
 use muster_model::{annotation, label};
@@ -87,6 +88,15 @@ async fn prepare(word: &str, args: &mut RunArgs, given: &Given) -> Result<(Api, 
     if let Some(host) = ties::earlier_host(&origin, &submission.manifest) {
         return Err(Failure::negative(format!(
             "the job's pods call {host}, which belongs to the earlier job; let them use $MUSTER_MASTER_ADDR"
+        )));
+    }
+    if let Some(shared) = checkpoint_on_volume(&submission.manifest).filter(|_| !given.has("checkpoint_dir"))
+    {
+        return Err(Failure::usage(format!(
+            "the rerun would resume and overwrite the checkpoints in {} on the volume {}; \
+             give --checkpoint-dir a new folder, or that one to continue",
+            harmless(&shared.path),
+            harmless(&shared.volume)
         )));
     }
     if given.has("sweep") {

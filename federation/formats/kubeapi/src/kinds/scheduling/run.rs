@@ -73,7 +73,7 @@ fn show(object: &Object, live: &Live<'_>, out: &mut String) {
         status.plain("hourly", &rate.hourly);
     }
     status.literal("lostGpuSeconds", &(run.lost_gpu_ms / 1000));
-    if let Some(totals) = &run.gpu_use {
+    if let Some(totals) = run.gpu_use.as_ref().filter(|totals| totals.measured_gpu_ms > 0) {
         show_use(status.name("gpuUse"), totals);
     }
     status.close();

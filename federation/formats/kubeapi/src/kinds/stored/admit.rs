@@ -80,6 +80,9 @@ pub fn admit(kind: &StoredKind, mut object: Value, old: Option<&Value>) -> Resul
     }
     let Reading { mut spec, mut warnings } = (kind.read)(&object)?;
     job_files::add_to(&mut spec, &object, old)?;
+    if old.is_none() {
+        warnings.extend(job_files::check_places(&spec, &object)?);
+    }
     super::resilience::add_to(&mut spec, &object, old, &container_defaults::hang_timeout(&object))?;
     super::dependencies::add_to(&mut spec, &object, old)?;
     if matches!(spec, Spec::Job(_)) {

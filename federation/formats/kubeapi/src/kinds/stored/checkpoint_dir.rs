@@ -12,6 +12,10 @@ use crate::kinds::fields::at::At;
 use crate::kinds::fields::scalar;
 use crate::validate::names;
 
+/// A volume's default path differs between members, so the hub cannot tell that a folder lies below it.
+pub(super) const NEEDS_A_PATH: &str =
+    "to keep it on a volume, write --volume NAME:PATH, and a folder below that PATH";
+
 const PATH_BYTES_MAX: usize = 1024;
 const NAME_BYTES_MAX: usize = 255;
 /// The folder's volume would hide these from the container.
@@ -82,20 +86,22 @@ pub(super) fn fit(job: &mut JobSpec, object: &Value, templates: &[&str]) -> Resu
     }
     if programs(object, templates).any(|program| working_dir(program).join(&*dir.path).is_absolute()) {
         let why = "an absolute folder lies outside of a pod that runs as a process; write a relative one";
+        let hint = if job.volumes().is_empty() { String::new() } else { format!("; {NEEDS_A_PATH}") };
+        job.constraints.demands.claims.needs_image = job.constraints.demands.claims.volumes_suffice;
         job.constraints.image.suffices |= job.constraints.needs_kubernetes.is_none();
         job.constraints
             .needs_kubernetes
-            .get_or_insert_with(|| format!("{}: {why}", annotation::CHECKPOINT_DIR).into());
+            .get_or_insert_with(|| format!("{}: {why}{hint}", annotation::CHECKPOINT_DIR).into());
     }
     Ok(())
 }
 
 /// Returns the first container of each template.
-fn programs<'a>(object: &'a Value, templates: &'a [&str]) -> impl Iterator<Item = &'a Value> {
+pub(super) fn programs<'a>(object: &'a Value, templates: &'a [&str]) -> impl Iterator<Item = &'a Value> {
     templates.iter().filter_map(|pointer| object.pointer(pointer)?.pointer("/spec/containers/0"))
 }
 
-fn working_dir(program: &Value) -> &Path {
+pub(super) fn working_dir(program: &Value) -> &Path {
     Path::new(Container(program).working_dir().unwrap_or_default())
 }
 

@@ -18,7 +18,7 @@ pub fn downgrade(put: &mut Put, level: u32) -> Option<String> {
     // A job that depends on its files keeps them, so that it is refused for its level.
     if level < FILES
         && let Spec::Job(job) = &mut put.spec
-        && job.rules.files.as_ref().is_some_and(|files| !files.needs_support())
+        && job.rules.files.as_ref().is_some_and(|files| !files.needs_support() && !files.needs_volumes())
     {
         Arc::make_mut(job).rules.files = None;
     }

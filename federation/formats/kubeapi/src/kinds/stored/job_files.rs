@@ -7,11 +7,13 @@ use muster_pod::Template;
 use serde_json::Value;
 
 use super::model_uses::model_uses;
+use super::volumes;
+use super::warning::Warning;
 use super::{checkpoint_dir, keep};
 use crate::field::FieldError;
 use crate::kinds::fields::at::At;
 
-pub(crate) const ANNOTATIONS: [&str; 9] = [
+pub(crate) const ANNOTATIONS: [&str; 10] = [
     annotation::WORKDIR,
     annotation::SETUP,
     annotation::OUTPUTS,
@@ -21,6 +23,7 @@ pub(crate) const ANNOTATIONS: [&str; 9] = [
     annotation::CHECKPOINT_MARKER,
     annotation::RESUME_FROM,
     annotation::KEEP,
+    annotation::VOLUMES,
 ];
 /// The script is one argument, which Linux limits to 128 KiB, and each attempt carries it.
 const SETUP_BYTES_MAX: usize = 32 << 10;
@@ -34,6 +37,7 @@ pub(super) fn add_to(spec: &mut Spec, object: &Value, old: Option<&Value>) -> Re
         let job = Arc::make_mut(job);
         job.rules.files = Some(Arc::new(files));
         checkpoint_dir::fit(job, object, &templates).map_err(|error| vec![error])?;
+        volumes::fit(job, object).map_err(|error| vec![error])?;
     }
     let named = At::root(object, "").metadata("annotations", annotation::MODELS);
     let models = model_uses(named.text()).unwrap_or_default();
@@ -45,6 +49,32 @@ pub(super) fn add_to(spec: &mut Spec, object: &Value, old: Option<&Value>) -> Re
         Arc::make_mut(job).rules.models = models;
     }
     Ok(())
+}
+
+/// Finds annotations of a new object that stand where nothing reads them: in a job's pod template, or above a job template.
+///
+/// Earlier releases accepted them, so they give warnings. Only a job that would run without its volumes is refused.
+pub(super) fn check_places(spec: &Spec, object: &Value) -> Result<Vec<Warning>, Vec<FieldError>> {
+    let (wrong, right) = match spec {
+        Spec::Job(job) => (templates(job, object), ""),
+        _ if object["spec"]["jobTemplate"].is_object() => (vec![""], "/spec/jobTemplate"),
+        _ => return Ok(Vec::new()),
+    };
+    let has = |holder: &str, key: &str| {
+        object.pointer(holder).is_some_and(|holder| holder["metadata"]["annotations"][key].is_string())
+    };
+    let path_of = |holder: &str| format!("{holder}/metadata/annotations")[1..].replace('/', ".");
+    let advice = format!("has no effect there; move it to {}", path_of(right));
+    let mut warnings = Vec::new();
+    for key in ANNOTATIONS.into_iter().filter(|key| !has(right, key)) {
+        let Some(holder) = wrong.iter().find(|holder| has(holder, key)) else { continue };
+        let field = format!("{}[{key}]", path_of(holder));
+        if key == annotation::VOLUMES {
+            return Err(vec![FieldError::forbidden(field, advice)]);
+        }
+        warnings.push(Warning::about(field, advice.clone()));
+    }
+    Ok(warnings)
 }
 
 /// Reads the annotations of a new or changed object. `templates` are the JSON pointers to its pod templates.
@@ -77,7 +107,10 @@ fn read(object: &Value, templates: &[&str]) -> Result<Option<JobFiles>, Vec<Fiel
     let mut errors = Vec::new();
     errors.extend(model_uses(models.text()).err().map(|rule| models.invalid(rule)));
     let mut files = JobFiles::default();
-    *files.checkpoint = checkpoint_dir::read(object, templates, &mut errors);
+    volumes::read(&mut files, object, templates, &mut errors);
+    if files.volume_checkpoint.is_none() {
+        *files.checkpoint = checkpoint_dir::read(object, templates, &mut errors);
+    }
     match workdir.some_text().map(str::parse) {
         None => {}
         Some(Ok(digest)) => files.workdir = Some(digest),

@@ -19,5 +19,6 @@ mod resilience;
 pub(super) mod rows;
 pub(super) mod select;
 pub(super) mod team_settings;
+pub(super) mod volumes;
 pub(super) mod warning;
 pub(super) mod written_status;

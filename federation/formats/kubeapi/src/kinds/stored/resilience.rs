@@ -64,8 +64,7 @@ pub(super) fn hang_timeout(at: &At<'_>, errors: &mut Vec<FieldError>) -> Option<
 fn is_gang_with_checkpoints(job: &JobSpec) -> bool {
     let is_gang = job.completion.gang().is_some_and(|pods| pods > 1) && !job.constraints.independent;
     is_gang
-        && (job.checkpoint_dir().is_some()
-            || job.inline_placement().is_some_and(|it| it.checkpoint.is_some()))
+        && (job.has_checkpoint_folder() || job.inline_placement().is_some_and(|it| it.checkpoint.is_some()))
 }
 
 fn sizes(text: &str, job: &JobSpec, is_update: bool) -> Result<GangSizes, String> {

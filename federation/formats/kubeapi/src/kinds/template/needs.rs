@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use muster_model::node_keys::ARCH;
 use muster_model::{
-    Added, BatchDemands, BatchOptions, Capability, Constraints, Demands, DeviceClaim, DurationMs, GpuModel,
-    ImageKey, ImageUse, NodeAffinity, Resources, Selector, TaintEffect, Toleration, annotation,
+    Added, BatchDemands, BatchOptions, Capability, ClaimDemands, Constraints, Demands, DeviceClaim,
+    DurationMs, GpuModel, ImageKey, ImageUse, NodeAffinity, Resources, Selector, TaintEffect, Toleration,
+    annotation,
 };
 
 use super::affinity::{node_affinity, one_place, required_topology, slice_place, take_gpu_model};
@@ -26,6 +27,8 @@ pub(crate) struct PodNeeds {
     pub(crate) node_selector: Selector,
     pub(super) affinity: NodeAffinity,
     needs_kubernetes: Option<String>,
+    /// Whether named volumes in place of its claims let it run outside Kubernetes.
+    runs_with_volumes: bool,
     needs_image: Option<String>,
     image: Option<ImageKey>,
     demands: Demands,
@@ -75,7 +78,8 @@ pub(crate) fn needs(template: &At<'_>, errors: &mut Vec<FieldError>) -> PodNeeds
         ),
         demands: demands(template, &affinity, image),
         affinity,
-        needs_kubernetes: processes::refusal(&spec),
+        needs_kubernetes: processes::refusal(&spec, processes::Claims::Missing),
+        runs_with_volumes: processes::refusal(&spec, processes::Claims::Offered).is_none(),
         needs_image: processes::missing_command(&spec).or(required),
         image,
         needs_mounts: processes::first_mount(&spec),
@@ -99,6 +103,7 @@ fn demands(template: &At<'_>, affinity: &NodeAffinity, image: Option<ImageKey>) 
         topology: required_topology(template),
         prefers_amd64: image.is_some() && !names_architecture,
         batch: Added(batch_demands(template)),
+        claims: Added::default(),
     }
 }
 
@@ -123,7 +128,12 @@ pub(crate) fn constraints(sets: &[PodNeeds]) -> Constraints {
     let needs_kubernetes = sets.iter().find_map(|set| set.needs_kubernetes.as_deref());
     let needs_image = sets.iter().find_map(|set| set.needs_image.as_deref());
     let suffices = needs_kubernetes.is_none() && needs_image.is_some();
+    let volumes_suffice = needs_kubernetes.is_some() && sets.iter().all(|set| set.runs_with_volumes);
     let demands = Demands {
+        claims: Added(ClaimDemands {
+            volumes_suffice,
+            needs_image: volumes_suffice && needs_image.is_some(),
+        }),
         non_root: sets.iter().any(|set| set.demands.non_root),
         topology: sets.iter().find_map(|set| set.demands.topology.clone()),
         prefers_amd64: sets.iter().any(|set| set.demands.prefers_amd64),

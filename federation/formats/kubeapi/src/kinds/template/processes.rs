@@ -25,12 +25,19 @@ const SERVED_FIELDS: [&str; 8] = [
 /// The error is the field's path, followed by the reason.
 type Checked = Result<(), String>;
 
+/// Whether a member has a pod's PersistentVolumeClaims as named volumes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Claims {
+    Missing,
+    Offered,
+}
+
 /// The first field that the process backend cannot run even in an image, followed by the reason.
-pub(super) fn refusal(spec: &At<'_>) -> Option<String> {
+pub(super) fn refusal(spec: &At<'_>, claims: Claims) -> Option<String> {
     let containers = containers(spec);
     let count =
         refuse_if(containers.len() > MAX_CONTAINERS, &spec.field("containers"), "has too many containers");
-    count.and_then(|()| containers.iter().try_for_each(|one| container(spec, one))).err()
+    count.and_then(|()| containers.iter().try_for_each(|one| container(spec, one, claims))).err()
 }
 
 /// The first container that only its image can run, followed by the reason.
@@ -55,7 +62,7 @@ pub(super) fn containers<'a>(spec: &At<'a>) -> Vec<At<'a>> {
     spec.field("initContainers").items().chain(spec.field("containers").items()).collect()
 }
 
-fn container(spec: &At<'_>, at: &At<'_>) -> Checked {
+fn container(spec: &At<'_>, at: &At<'_>, claims: Claims) -> Checked {
     let mounts = at.field("volumeMounts");
     no_parent(&at.field("workingDir"))?;
     at.field("env").items().try_for_each(|variable| value_source(&variable.field("valueFrom")))?;
@@ -65,7 +72,7 @@ fn container(spec: &At<'_>, at: &At<'_>) -> Checked {
         let target = Path::new(one.field("mountPath").text());
         refuse_if(targets.contains(&target), &one.field("mountPath"), "is used twice")?;
         targets.push(target);
-        mount(spec, &one)?;
+        mount(spec, &one, claims)?;
     }
     Ok(())
 }
@@ -84,7 +91,7 @@ fn downward(at: &At<'_>) -> Checked {
     refuse_if(!is_entry && !SERVED_FIELDS.contains(&path), &reference, &format!("reads {path}"))
 }
 
-fn mount(spec: &At<'_>, at: &At<'_>) -> Checked {
+fn mount(spec: &At<'_>, at: &At<'_>, claims: Claims) -> Checked {
     let target = at.field("mountPath");
     let path = Path::new(target.text());
     let is_system = path == Path::new("/") || path.starts_with("/proc") || path.starts_with("/sys");
@@ -94,7 +101,13 @@ fn mount(spec: &At<'_>, at: &At<'_>) -> Checked {
     relative(&at.field("subPath"))?;
     relative(&at.field("subPathExpr"))?;
     let is_mounted = |volume: &At<'_>| volume.field("name").text() == at.field("name").text();
-    spec.field("volumes").items().filter(is_mounted).try_for_each(|one| volume(&one))
+    let is_offered =
+        |volume: &At<'_>| claims == Claims::Offered && volume.field("persistentVolumeClaim").is_set();
+    spec.field("volumes")
+        .items()
+        .filter(is_mounted)
+        .filter(|one| !is_offered(one))
+        .try_for_each(|one| volume(&one))
 }
 
 fn volume(at: &At<'_>) -> Checked {
@@ -159,7 +172,8 @@ mod tests {
         let cases: Vec<Value> = serde_json::from_str(include_str!("process_cases.json")).unwrap();
         for case in &cases {
             let spec = At::root(&case["spec"], "spec");
-            let runs = match (refusal(&spec).or(missing_command(&spec)), first_mount(&spec)) {
+            let runs = match (refusal(&spec, Claims::Missing).or(missing_command(&spec)), first_mount(&spec))
+            {
                 (Some(_), _) => "never",
                 (None, Some(_)) => "with mounts",
                 (None, None) => "always",

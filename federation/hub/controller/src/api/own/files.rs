@@ -254,7 +254,7 @@ async fn serve(
         Step::Commit => Box::pin(uploads::commit(&call, name, &body)).await,
         Step::Show => Box::pin(trees::show(&call, name)).await,
         Step::Remove => Box::pin(trees::remove(&call, name)).await,
-        Step::Pack(pack) => Box::pin(trees::pack(&call, name, pack)).await,
+        Step::Pack(pack) => Box::pin(trees::pack(&call, name, pack, query)).await,
         Step::Url => Box::pin(trees::url(&call, name, query)).await,
         Step::Folder => Box::pin(browse::folder(&call, name, query)).await,
         // Only users get a stream. Members read packs.

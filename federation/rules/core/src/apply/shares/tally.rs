@@ -80,6 +80,12 @@ impl Tally {
                 self.count_pods(&attempt.assignment, before, after);
                 self.count_price(attempt, after.attempt.as_deref());
                 self.count_trouble(attempt, after.attempt.as_deref());
+                // A freed share's charge becomes zero, so its end will subtract nothing.
+                if attempt.freed.is_none()
+                    && after.attempt.as_ref().is_some_and(|after| after.freed.is_some())
+                {
+                    self.count_charge(&attempt.assignment, -1);
+                }
                 if after.attempt.is_none() {
                     self.ended.insert(old.meta.uid, attempt.clone());
                 }

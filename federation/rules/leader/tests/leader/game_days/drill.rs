@@ -298,6 +298,7 @@ fn first_report(holder: &Object, since: TimeMs) -> AttemptReport {
         closed: Vec::new(),
         gpu_use: None,
         faults: None,
+        freed_at: None,
     }
 }
 

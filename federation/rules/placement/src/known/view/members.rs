@@ -18,7 +18,9 @@ impl View {
             Some(until) => drop(self.awaited.insert(name.clone(), until)),
             None => drop(self.awaited.remove(&name)),
         }
-        self.stored_members.remove(&name);
+        let before = self.stored_members.remove(&name);
+        // One member's volumes decide what a name means on all the others.
+        self.gained_if(|_| volumes_of(before.as_ref()) != volumes_of(object));
         let Some(object) = object.filter(|object| object.cluster().is_some()) else {
             if self.members.remove(&name).is_some_and(|old| old.cluster().status.can_fence) {
                 self.look_for_fences();
@@ -122,4 +124,8 @@ impl View {
 fn routing(member: &Member) -> (u32, &str) {
     let status = &member.cluster().status;
     (status.agent_level.0, &*status.file_support.disk)
+}
+
+fn volumes_of(member: Option<&Arc<Object>>) -> &[muster_model::Volume] {
+    member.and_then(|member| member.cluster()).map_or(&[], |cluster| &cluster.status.file_support.volumes)
 }

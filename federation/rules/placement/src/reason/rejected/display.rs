@@ -95,6 +95,7 @@ impl fmt::Display for Rejected {
             Rejected::VolumeElsewhere { claim, member } => {
                 write!(f, "lacks the volume of claim {claim}, which is on {member}")
             }
+            Rejected::Volume(problem) => write!(f, "{problem}"),
             Rejected::Claim(problem) => write!(f, "{problem}"),
             Rejected::Drained { .. } => f.write_str("is drained"),
             Rejected::Cordoned => f.write_str("is cordoned"),

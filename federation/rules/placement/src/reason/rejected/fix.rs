@@ -146,6 +146,7 @@ impl Rejected {
             Rejected::NodeAffinity(_) => "change nodeSelector, nodeName or the node affinity".to_owned(),
             Rejected::NeedsKubernetes(_) => "change that field, or join a Kubernetes cluster".to_owned(),
             Rejected::NeedsImages(_) => "turn images on in the member's entry".to_owned(),
+            Rejected::Volume(problem) => problem.fix(),
             Rejected::Claim(problem) => problem.fix(),
             Rejected::CannotMount(_) => "run its agent as root, or remove the mount".to_owned(),
             Rejected::VolumeElsewhere { claim, .. } => {

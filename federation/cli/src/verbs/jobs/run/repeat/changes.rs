@@ -44,6 +44,7 @@ fn fields(flag: &str) -> &'static [Field] {
         "setup" => &[Annotation(annotation::SETUP)],
         "keep" => &[Annotation(annotation::KEEP)],
         "no_cache" => &[PodAnnotation(annotation::CACHE)],
+        "volume" => &[Annotation(annotation::VOLUMES)],
         "model" => &[Annotation(annotation::MODELS)],
         "secret" | "env_file" | "secret_env" => &[Merged(secrets)],
         "data" => &[Placement("datasets")],

@@ -49,6 +49,10 @@ pub(super) fn show(object: &Object, live: &Live<'_>, out: &mut String) {
             push_text(out, capability.word())
         });
     }
+    if !status.file_support.volumes.is_empty() {
+        let is_hidden = object.cluster().is_some_and(Cluster::hides_volumes);
+        fields.list("volumes", &status.file_support.volumes, |out, offered| volume(out, offered, is_hidden));
+    }
     if !status.drains.is_empty() {
         fields.list("drainedBy", &status.drains, |out, owner| push_text(out, owner));
     }
@@ -58,6 +62,19 @@ pub(super) fn show(object: &Object, live: &Live<'_>, out: &mut String) {
     if !status.notices.0.is_empty() {
         fields.list("notices", &status.notices.0, notice);
     }
+    fields.close();
+}
+
+fn volume(out: &mut String, volume: &muster_model::Volume, is_hidden: bool) {
+    let mut fields = Fields::open(out);
+    fields.text("name", &volume.name);
+    if !volume.path.is_empty() {
+        fields.text("path", &volume.path);
+    }
+    fields.literal("readOnly", &volume.is_read_only);
+    fields.literal("shared", &volume.is_shared);
+    fields.list("namespaces", &volume.namespaces, |out, namespace| push_text(out, namespace));
+    fields.literal("isolated", &is_hidden);
     fields.close();
 }
 

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use muster_api::common::Success;
-use muster_api::files::{StoredTree, UrlQuery};
+use muster_api::files::{PackQuery, StoredTree, UrlQuery};
 use muster_files::PackKey;
 use muster_kubeapi::status::{Reason, Status};
 use muster_model::{Key, Object, TreePurpose, kinds, mutant};
@@ -38,8 +38,12 @@ pub async fn remove(call: &StoreCall<'_>, name: &str) -> Result<Bytes, Status> {
     Ok(json(&Success::new()))
 }
 
-pub async fn pack(call: &StoreCall<'_>, name: &str, digest: &str) -> Result<Bytes, Status> {
+pub async fn pack(call: &StoreCall<'_>, name: &str, digest: &str, query: &str) -> Result<Bytes, Status> {
+    let PackQuery { unverified } = query::read(query)?;
     let key = pack_in_tree(call, name, digest).await?;
+    if unverified == Some(true) {
+        return call.store.read_unverified(&key).await.map_err(status_of);
+    }
     call.store.read(&key).await.map_err(status_of)
 }
 

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use muster_api::common::Success;
-use muster_api::files::{CommitRequest, PackOffer, UploadRequest};
+use muster_api::files::{CommitRequest, OpenedUpload, PackOffer, UploadRequest};
 use muster_files::{PACK_BYTES_MAX, Pack, PackKey};
 use muster_kubeapi::status::{Reason, Status};
 use muster_model::{
@@ -32,8 +32,11 @@ pub async fn open(call: &StoreCall<'_>, id: &str, body: &[u8]) -> Result<Bytes, 
     } else {
         call.store.config.retention(request.output.is_some() || request.checkpoint.is_some())
     };
+    let disk_room_bytes = call.uploads.room.disks_short_of(&call.state, request.bytes).await;
+    let is_tight =
+        disk_room_bytes.is_some() || call.uploads.room.is_tight(&call.state, call.namespace, request.bytes);
     call.open(upload, purpose, request.bytes, keep).await?;
-    Ok(json(&Success::new()))
+    Ok(json(&OpenedUpload { status: Success::new().status, is_tight, disk_room_bytes }))
 }
 
 pub async fn offer(call: &StoreCall<'_>, id: &str, body: &[u8]) -> Result<Bytes, Status> {
