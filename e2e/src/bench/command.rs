@@ -15,7 +15,7 @@ use super::{
     admission, against, bulk, checkpoint, console, console_pages, create, disk, echo, failover, faults,
     finished, idle, idle_agent, keep, kube, ledger, list, machine, memory, million, openb, pipeline,
     placement, quota, replan, restart_all, restore, scrape, serving, spot, spread, storm, submit, table,
-    throughput, transfer,
+    throughput, transfer_all,
 };
 
 /// Benchmarks Muster against comparable systems (peers).
@@ -190,7 +190,7 @@ impl Name {
             Name::Spot => bench("spot", spot::measure, spot::targets),
             Name::Faults => bench("faults", faults::measure, faults::targets),
             Name::Kube => bench("kube", kube::measure, kube::targets),
-            Name::Transfer => bench("transfer", transfer::measure, transfer::targets),
+            Name::Transfer => bench("transfer", transfer_all::measure, transfer_all::targets),
             Name::Checkpoint => bench("checkpoint", checkpoint::measure, checkpoint::targets),
             Name::Containers => bench("containers", super::containers::measure, super::containers::targets),
             Name::Slurm => bench("slurm", super::slurm::measure, super::slurm::targets),

@@ -121,6 +121,7 @@ impl Replica {
             closed: Vec::new(),
             gpu_use: None,
             faults: None,
+            freed_at: None,
         };
         let (member, incarnation) = (attempt.assignment.member.clone(), attempt.incarnation.clone()?);
         Some(Command::ReportAttempts { member, incarnation, reports: vec![report] })

@@ -64,6 +64,9 @@ mod submit;
 mod table;
 mod throughput;
 mod transfer;
+mod transfer_all;
+mod transfer_limits;
+mod transfer_waits;
 mod trials;
 mod verify;
 

@@ -35,7 +35,7 @@ const REMOTE: &str = "s3:muster/files";
 const CLUSTERS: &str = "/apis/muster.sh/v1alpha1/clusters";
 
 /// The cost of one command.
-struct Usage {
+pub(super) struct Usage {
     seconds: f64,
     peak_bytes: u64,
 }
@@ -216,14 +216,14 @@ fn ready_since(list: &Value) -> BTreeMap<String, Value> {
     times
 }
 
-fn dataset(federation: &Federation) -> Command {
+pub(super) fn dataset(federation: &Federation) -> Command {
     let mut command = Command::new(muster_exe());
     command.env("KUBECONFIG", federation.dir.join("kubeconfig")).arg("dataset");
     command
 }
 
 /// Runs a command to its end. Its errors go to this program's.
-fn run(command: &mut Command) -> anyhow::Result<Usage> {
+pub(super) fn run(command: &mut Command) -> anyhow::Result<Usage> {
     let began = Instant::now();
     let mut child = command.stdin(Stdio::null()).stdout(Stdio::null()).spawn()?;
     let mut peak = 0;
