@@ -1,4 +1,4 @@
-//! What a process member waits for: a distant hub, a gang's checkpoint, and the upload of the job before.
+//! Measures a process member's waits: for a distant hub, a gang's checkpoint, and the previous job's upload.
 
 use std::fs;
 use std::path::PathBuf;

@@ -73,7 +73,7 @@ pub struct Upload {
     client: Client,
     id: String,
     request: UploadRequest,
-    /// What the hub said about its room when the upload opened.
+    /// The hub's free room at the start of the upload.
     room: OpenedUpload,
     puts: Semaphore,
 }

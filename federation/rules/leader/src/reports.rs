@@ -87,7 +87,7 @@ impl ReportTracker {
     }
 }
 
-/// Clears what a report says about GPUs during transfers. The attempt then holds them until its end.
+/// Clears a report's fields on GPUs during transfers. The attempt then holds its GPUs until its end.
 fn forget_transfers(report: &mut AttemptReport) {
     report.freed_at = None;
     if let Some(totals) = &mut report.gpu_use {

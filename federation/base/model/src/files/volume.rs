@@ -35,7 +35,7 @@ pub struct VolumeCheckpoint {
     pub path: Arc<str>,
 }
 
-/// What a job with claims needs outside Kubernetes, if a member offers all of them as volumes.
+/// The needs of a job outside Kubernetes, on a member that offers each of its claims as a named volume.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ClaimDemands {
     /// Whether the claims are the job's only reason for Kubernetes.

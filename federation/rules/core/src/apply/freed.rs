@@ -1,7 +1,7 @@
 //! Takes back the resources of an attempt whose programs have succeeded, while it still stores their files (decision 0168).
 //!
 //! The attempt keeps its claims, but their requests become zero. Nodes, queues, ResourceQuotas and the planner all multiply
-//! claims by requests, so none of them needs a rule of its own. Only the bill reads what was requested before.
+//! claims by requests, so none of them needs a rule of its own. Only the bill reads the earlier requests.
 
 use std::sync::Arc;
 

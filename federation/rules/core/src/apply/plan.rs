@@ -301,7 +301,7 @@ impl Step<'_> {
         self.give_to_nodes(assignment, claimed(assignment));
     }
 
-    /// Gives back what the pods of an assignment request. They still count towards their Nodes' limits on pods.
+    /// Returns an assignment's resources to its Nodes. Its pods still count towards the Nodes' limits on pods.
     pub(super) fn give_resources(&mut self, assignment: &Assignment) {
         self.give_to_nodes(assignment, claimed(assignment).map(|taken| Taken { pods: 0, ..taken }));
     }

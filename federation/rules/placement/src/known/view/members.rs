@@ -19,7 +19,7 @@ impl View {
             None => drop(self.awaited.remove(&name)),
         }
         let before = self.stored_members.remove(&name);
-        // One member's volumes decide what a name means on all the others.
+        // A change of one member's volumes can change which other members qualify for a job.
         self.gained_if(|_| volumes_of(before.as_ref()) != volumes_of(object));
         let Some(object) = object.filter(|object| object.cluster().is_some()) else {
             if self.members.remove(&name).is_some_and(|old| old.cluster().status.can_fence) {
