@@ -60,7 +60,7 @@ durable_structs! {
         devices: devices,
         uncounted: uncounted,
     }
-    Demands => Demands { non_root: non_root, topology: topology, prefers_amd64: prefers_amd64, batch: batch, claims: claims }
+    Demands => Demands { non_root: non_root, topology: topology, prefers_amd64: prefers_amd64, batch: batch, claims: claims, launcher: launcher }
     ClaimDemands => ClaimDemands { volumes_suffice: volumes_suffice, needs_image: needs_image }
     BatchDemands => BatchDemands { has_options: has_options, whole_nodes: whole_nodes, all_memory: all_memory }
     GpuChoice => GpuChoice { model: model, count: count }

@@ -66,7 +66,7 @@ impl Document {
             "openapi": "3.1.0",
             "info": {"title": "Muster", "version": env!("CARGO_PKG_VERSION"), "description": DESCRIPTION},
             // Clients look here for the features that came without a route.
-            "x-features": ["hubAccess", "volumes"],
+            "x-features": ["hubAccess", "launchers", "volumes"],
             "paths": self.paths,
             "components": {
                 "schemas": schemas,

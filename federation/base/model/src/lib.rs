@@ -75,7 +75,9 @@ pub use files::tree::{
     OutputDetails, Relay, RemoveTree, Tree, TreeCommand, TreePurpose, TreeSource,
 };
 pub use files::volume::{ClaimDemands, Volume, VolumeCheckpoint, VolumeUse};
-pub use gpus::device::{DEVICE_CLASS, GPU_RESOURCES, is_device, is_extended, is_other_device};
+pub use gpus::device::{
+    DEVICE_CLASS, GPU_RESOURCES, is_device, is_extended, is_network_device, is_other_device,
+};
 pub use gpus::device_claim::{DeviceClaim, device_keys};
 pub use gpus::fleet_use::FleetUse;
 pub use gpus::gpu_product::gpu_product;
@@ -180,5 +182,5 @@ pub use values::locality::Location;
 pub use values::money::{MicroUsd, ParseMoneyError};
 pub use values::quantity;
 pub use values::resources::{GpuModel, Resources};
-pub use values::selector::{Requirement, Selector, resource_label};
+pub use values::selector::{Requirement, Selector, labelled_resource, resource_label};
 pub use values::time::{CLOCK_LIMIT_MS, DurationMs, TimeMs};

@@ -45,6 +45,11 @@ impl<'a> Template<'a> {
         self.annotation(annotation::SURROUNDINGS) == Some("true")
     }
 
+    /// True if only the first pod of the gang runs the command.
+    pub fn has_launcher(self) -> bool {
+        self.annotation(annotation::LAUNCHER) == Some("true")
+    }
+
     /// Returns the first main container, which gets the job's files. Without one, all its fields are absent.
     pub fn program(self) -> Container<'a> {
         Container(&self.spec["containers"][0])

@@ -83,7 +83,8 @@ impl Put {
         {
             std::sync::Arc::make_mut(serving).spread.clear();
         }
-        if level < crate::log::level::DEMANDS {
+        // A launcher's job keeps its demands, so that it is refused for its level.
+        if level < crate::log::level::DEMANDS && !*job.constraints.demands.launcher {
             std::sync::Arc::make_mut(job).constraints.demands = crate::Added::default();
         }
     }

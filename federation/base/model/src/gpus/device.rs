@@ -32,6 +32,16 @@ pub fn is_device(resource: &str) -> bool {
     GPU_RESOURCES.contains(&resource) || is_other_device(resource)
 }
 
+/// Whether a resource is an adapter of a fast network between Nodes. RDMA's device plugins let each site choose the name.
+pub fn is_network_device(resource: &str) -> bool {
+    let Some((domain, name)) = resource.split_once('/') else { return false };
+    let is_vendors = ["rdma", "mellanox.com", "networking.gke.io.networks"].contains(&domain);
+    let is_named = ["rdma", "roce_", "mlnx", "infiniband"].iter().any(|word| name.contains(word));
+    // GKE counts the addresses of each further network as a resource too.
+    let counts_addresses = name.strip_suffix(".IP").is_some();
+    (is_vendors || is_named || resource == "vpc.amazonaws.com/efa") && !counts_addresses
+}
+
 /// Whether a resource has a vendor's domain, and is given in whole pieces (Kubernetes, "Extended resources").
 pub fn is_extended(resource: &str) -> bool {
     let domain = resource.split_once('/').map(|(domain, _)| domain);

@@ -71,6 +71,8 @@ pub struct Demands {
     pub batch: crate::Added<BatchDemands>,
     /// The demands of a job with claims.
     pub claims: crate::Added<crate::ClaimDemands>,
+    /// Whether only the first pod runs the command. An older agent would run it in all pods.
+    pub launcher: crate::Added<bool>,
 }
 
 /// The effects of a job's [`crate::BatchOptions`] on its placement.

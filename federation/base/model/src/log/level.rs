@@ -8,7 +8,7 @@ mod needs;
 pub use self::needs::{agent_level_of, level_of, level_of_fault};
 
 /// The highest level that this version supports. An entry that needs more stops the replica.
-pub const FEATURE_LEVEL: u32 = 73;
+pub const FEATURE_LEVEL: u32 = 74;
 
 /// Members whose clocks drift get a condition.
 pub const DRIFT_ALARMS: u32 = 1;
@@ -195,3 +195,5 @@ pub const RETRY_SERIES: u32 = 71;
 pub const VOLUMES: u32 = 72;
 /// An attempt frees its GPUs while it stores its outputs, and Runs record the GPU time that waited for files.
 pub const FREED_GPUS: u32 = 73;
+/// A gang's first pod runs a launcher, which starts the processes of the others.
+pub const LAUNCHERS: u32 = 74;

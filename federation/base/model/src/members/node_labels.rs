@@ -90,6 +90,13 @@ impl NodeLabels {
             .map_while(|label| Some((Taint::of_label(&label.key, &label.value)?, &*label.nodes)))
     }
 
+    /// Returns the adapters of fast networks that a Node offers, by the names of their resources.
+    pub fn network_devices(&self, node: u32) -> impl Iterator<Item = &str> {
+        let own = self.0.iter().filter_map(|label| Some((crate::labelled_resource(&label.key)?, label)));
+        own.filter(move |(name, label)| crate::is_network_device(name) && IndexSet::has(&label.nodes, node))
+            .map(|(name, _)| name)
+    }
+
     /// Whether any Node has a label with this key.
     pub fn has_key(&self, key: &str) -> bool {
         self.of_key(key).next().is_some()

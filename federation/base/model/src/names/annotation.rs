@@ -60,6 +60,8 @@ pub const IMAGE: &str = "muster.sh/image";
 pub const SURROUNDINGS: &str = "muster.sh/surroundings";
 /// The inputs of which a pod gets a copy of its own: `all`, `none`, or their names with commas. Older agents ignore it.
 pub const WRITABLE_INPUTS: &str = "muster.sh/writable-inputs";
+/// With `true`, only the first pod of a gang runs the command. It gets a host file, and a remote shell to the others.
+pub const LAUNCHER: &str = "muster.sh/launcher";
 /// The signal that announces an interruption on Slurm, such as `USR1@120`.
 pub const SIGNAL: &str = "muster.sh/signal";
 /// The number of tasks per node, for a program that calls `srun`.
@@ -168,6 +170,8 @@ pub const DECLARED: &str = "muster.sh/declared";
 pub const SSH_HOST: &str = "muster.sh/ssh-host";
 /// The folder of a member that `--ssh` has joined.
 pub const SSH_FOLDER: &str = "muster.sh/ssh-folder";
+/// The hosts of a member that `--as-cluster` has joined, as a JSON list. The first one runs the agent.
+pub const SSH_HOSTS: &str = "muster.sh/ssh-hosts";
 /// Marks a group of a LeaderWorkerSet that exists only during an update.
 pub const SURGE: &str = "muster.sh/surge";
 /// The counts of a LeaderWorkerSet's groups, as JSON.

@@ -14,6 +14,8 @@ pub const SITE: &str = "muster.sh/site";
 pub const SLURM: &str = "muster.sh/slurm";
 /// Selects the members on which batch scripts can call `module`. Agents find that out; set it only to correct them.
 pub const MODULES: &str = "muster.sh/modules";
+/// Marks the members whose entry has `gangNetwork`.
+pub const GANG_NETWORK: &str = "muster.sh/gang-network";
 /// With `true`, a member's arm64 Nodes take any image.
 pub const MULTI_ARCH: &str = "muster.sh/multi-arch";
 /// Has the value `simulated` on Nodes whose GPUs are only declared.

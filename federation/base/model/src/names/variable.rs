@@ -58,6 +58,10 @@ pub const MASTER_ADDR: &str = "MUSTER_MASTER_ADDR";
 pub const MASTER_PORT: &str = "MUSTER_MASTER_PORT";
 /// `ADDR:PORT` of up to 256 ranks, in order.
 pub const PEERS: &str = "MUSTER_PEERS";
+/// With `--launcher`, the path of a file that has one line `HOST slots=N` for each pod.
+pub const HOSTFILE: &str = "MUSTER_HOSTFILE";
+/// With `--launcher`, the path of a program that takes `HOST COMMAND` like `ssh`, and reaches only the job's pods.
+pub const RSH: &str = "MUSTER_RSH";
 
 // For checkpoints
 
@@ -122,6 +126,8 @@ pub const CONTAINER: &str = "MUSTER_CONTAINER";
 pub const EXEC: &str = "MUSTER_EXEC";
 /// The key with which a fenced Pod asks for its deadline.
 pub const FENCE_KEY: &str = "MUSTER_FENCE_KEY";
+/// The key by which the pods of a launcher's attempt know each other.
+pub const LAUNCHER_KEY: &str = "MUSTER_LAUNCHER_KEY";
 /// The size of the cache's claim, for the keeper. Some storage classes do not enforce it.
 pub const CACHE_BYTES: &str = "MUSTER_CACHE_BYTES";
 /// The seconds until Slurm's time limit, as the batch script tells them to its tasks.

@@ -43,6 +43,11 @@ pub fn resource_label(resource: &str) -> Arc<str> {
     format!("{RESOURCE}{resource}").into()
 }
 
+/// Returns the resource whose count a pseudo-label holds.
+pub fn labelled_resource(key: &str) -> Option<&str> {
+    key.strip_prefix(RESOURCE)
+}
+
 impl Requirement {
     /// Requires a Node with at least `count` of a resource.
     pub fn has(resource: &str, count: u64) -> Requirement {
@@ -53,7 +58,7 @@ impl Requirement {
     /// Returns the resource and its minimum count per Node, if this is a resource requirement.
     pub fn resource(&self) -> Option<(&str, i64)> {
         match self {
-            Requirement::Above(key, than) => Some((key.strip_prefix(RESOURCE)?, than.saturating_add(1))),
+            Requirement::Above(key, than) => Some((labelled_resource(key)?, than.saturating_add(1))),
             _ => None,
         }
     }

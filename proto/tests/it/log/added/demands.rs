@@ -43,6 +43,14 @@ fn demands_of_a_batch_script() {
 }
 
 #[test]
+fn launcher_of_a_gang() {
+    let mut spec = JobSpec::default();
+    *spec.constraints.demands.launcher = true;
+    assert_eq!(level::agent_level_of(&spec), level::LAUNCHERS);
+    check_spec(Spec::Job(Arc::new(spec)), level::LAUNCHERS, &expect![[""]]);
+}
+
+#[test]
 fn delegation_of_a_job() {
     let delegation = Delegation {
         user: "ada".into(),

@@ -245,4 +245,5 @@ pub const LINES: &[(&str, u32)] = &[
     ("AttemptReport.freed_at_ms = 730 optional uint64", level::FREED_GPUS),
     ("Freed.at_ms = 1 uint64", level::FREED_GPUS),
     ("Freed.requests = 2 repeated Resources", level::FREED_GPUS),
+    ("Demands.launcher = 6 optional bool", level::LAUNCHERS),
 ];

@@ -59,6 +59,7 @@ fn constraints() -> Of<Constraints> {
             non_root: any::<bool>(),
             topology: option::of(text()),
             prefers_amd64: any::<bool>(),
+            launcher: any::<bool>().prop_map(Added),
             batch: any::<[bool; 3]>().prop_map(|[has_options, whole_nodes, all_memory]| Added(
                 BatchDemands { has_options, whole_nodes, all_memory }
             )),

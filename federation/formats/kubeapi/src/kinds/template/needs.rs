@@ -59,6 +59,7 @@ pub(crate) fn needs(template: &At<'_>, errors: &mut Vec<FieldError>) -> PodNeeds
     warnings.extend(ignored::warnings(template));
     let wish = template.metadata("annotations", annotation::IMAGE);
     warnings.extend(unknown_wish(&wish));
+    warnings.extend(unknown_launcher(template));
     let is_named = wish.text() != ImageUse::UNNAMED;
     let required = (is_named && wish.is_set()).then(|| "the job requires its image".to_owned());
     if required.is_none() {
@@ -104,6 +105,7 @@ fn demands(template: &At<'_>, affinity: &NodeAffinity, image: Option<ImageKey>) 
         prefers_amd64: image.is_some() && !names_architecture,
         batch: Added(batch_demands(template)),
         claims: Added::default(),
+        launcher: Added(template.metadata("annotations", annotation::LAUNCHER).text() == "true"),
     }
 }
 
@@ -136,6 +138,7 @@ pub(crate) fn constraints(sets: &[PodNeeds]) -> Constraints {
         }),
         non_root: sets.iter().any(|set| set.demands.non_root),
         topology: sets.iter().find_map(|set| set.demands.topology.clone()),
+        launcher: Added(sets.iter().any(|set| *set.demands.launcher)),
         prefers_amd64: sets.iter().any(|set| set.demands.prefers_amd64),
         batch: Added(BatchDemands {
             has_options: sets.iter().any(|set| set.demands.batch.has_options),
@@ -171,6 +174,13 @@ fn unknown_wish(wish: &At<'_>) -> Option<Warning> {
     let is_known = !wish.is_set() || [ImageUse::REQUIRED, ImageUse::UNNAMED].contains(&wish.text());
     (!is_known)
         .then(|| Warning::about(&wish.path, "is neither required nor unnamed, and is read as required"))
+}
+
+fn unknown_launcher(template: &At<'_>) -> Option<Warning> {
+    let given = template.metadata("annotations", annotation::LAUNCHER);
+    let is_known = !given.is_set() || ["true", "false"].contains(&given.text());
+    (!is_known)
+        .then(|| Warning::about(&given.path, "is neither true nor false, so every pod runs the command"))
 }
 
 /// Warns at submission that some members run commands without their images.
