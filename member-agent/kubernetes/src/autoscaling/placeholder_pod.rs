@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use muster_model::{gke_queued, label, node_keys};
+use muster_model::{gke_queued, label, mutant, node_keys};
 use muster_proto::federation::pb::NodeOrder;
 use serde_json::{Value, json};
 
@@ -67,6 +67,18 @@ pub(crate) fn avoid_by_name(spec: &mut Value, hosts: &[String]) {
     };
 }
 
+/// Keeps a placeholder in the zone of the others of its order, where a gang can use all of their Nodes. The first one
+/// matches its own rule, and so may go anywhere. GKE's queue delivers in one zone by itself.
+pub(crate) fn keep_in_one_zone(spec: &mut Value, order: &NodeOrder) {
+    if order.groups.len() < 2 || order.provisioning_class == gke_queued::CLASS || mutant!(orders_span_zones) {
+        return;
+    }
+    let of_order = json!({"key": label::NODE_GROUP, "operator": "In", "values": order.groups});
+    let together =
+        json!([{"topologyKey": node_keys::ZONE, "labelSelector": {"matchExpressions": [of_order]}}]);
+    spec["affinity"]["podAffinity"] = json!({"requiredDuringSchedulingIgnoredDuringExecution": together});
+}
+
 fn spec(order: &NodeOrder) -> Value {
     let of_class = (order.provisioning_class == gke_queued::CLASS).then_some(gke_queued::TAINT);
     let tolerated = order.tolerated.iter().chain([&order.gpu_resource]).map(String::as_str).chain(of_class);
@@ -106,4 +118,33 @@ fn affinity() -> Value {
         "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": nodes},
         "podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": apart},
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rule(groups: &[&str], class: &str) -> Value {
+        let groups = groups.iter().map(ToString::to_string).collect();
+        let order = NodeOrder { groups, provisioning_class: class.to_owned(), ..NodeOrder::default() };
+        let mut spec = spec(&order);
+        keep_in_one_zone(&mut spec, &order);
+        spec["affinity"]["podAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"][0].clone()
+    }
+
+    #[test]
+    fn the_placeholders_of_one_order_share_a_zone() {
+        let together = rule(&["a", "b"], "");
+        assert_eq!(together["topologyKey"], node_keys::ZONE);
+        assert_eq!(together["labelSelector"]["matchExpressions"][0]["values"], json!(["a", "b"]));
+        assert_eq!(rule(&["a"], ""), Value::Null);
+        assert_eq!(rule(&["a", "b"], gke_queued::CLASS), Value::Null);
+    }
+
+    #[cfg(debug_assertions)]
+    #[test]
+    fn a_mutant_that_orders_in_any_zone_is_caught() {
+        let caught_by = ("orders_span_zones", the_placeholders_of_one_order_share_a_zone as fn());
+        muster_model::mutants::assert_each_is_caught(&[caught_by]);
+    }
 }

@@ -153,14 +153,24 @@ impl Placeholders<'_> {
         let has_request =
             !order.provisioning_class.is_empty() && self.calls.takes_provisioning_requests(namespace).await?;
         let lacks_karpenter = self.calls.node_pools().await.is_ok_and(|pools| pools.is_empty());
+        let has_zones = !lacks_karpenter || self.has_zones().await?;
         for group in groups {
             let mut manifest = placeholder_pod::manifest(order, group, self.owner, has_request);
+            if has_zones {
+                placeholder_pod::keep_in_one_zone(&mut manifest["spec"], order);
+            }
             if lacks_karpenter && !has_request {
                 placeholder_pod::avoid_by_name(&mut manifest["spec"], &found.taken_hosts());
             }
             self.calls.create(namespace, &manifest).await?;
         }
         Ok(())
+    }
+
+    /// Whether Nodes are labelled with zones here. A rule about zones would otherwise exclude all of them.
+    async fn has_zones(&self) -> Result<bool, CallError> {
+        let labelled = ListParams::default().labels(node_keys::ZONE).limit(1);
+        Ok(!within(self.nodes().list_metadata(&labelled)).await?.items.is_empty())
     }
 
     /// The object stays until its kubelet has freed the GPUs. A job's Pod would be refused before that.

@@ -7,6 +7,7 @@ use muster_model::{Attempt, Exchange, JobSpec, Key, PodClaim, Requirement};
 use super::{Cycle, MAX_JOBS, Precedence};
 use crate::known::member::{Member, takes_jobs};
 use crate::offer::feasible::{gang, offers, usage};
+use crate::offer::network::own_zone;
 use crate::offer::resolve::resolve_running;
 use crate::queue::order::Bucket;
 use crate::queue::position::Position;
@@ -95,7 +96,10 @@ impl Cycle<'_> {
 /// Builds a job spec for the displaced pods. If all pods must share a label value, it is pinned to that of the
 /// remaining pods.
 fn displaced_pods(spec: &JobSpec, attempt: &Attempt, member: &Member) -> JobSpec {
+    let labels = &member.cluster().status.node_labels;
     let mut spec = spec.clone();
+    let zone = own_zone(&spec, attempt, labels);
+    spec.node_selector.0.extend(zone);
     for (number, set) in (0..).zip(&mut spec.pod_sets) {
         let of_set = attempt.closed.iter().filter(|claim| claim.pod_set == number);
         set.count = of_set.map(|claim| claim.pods).sum();
@@ -103,7 +107,6 @@ fn displaced_pods(spec: &JobSpec, attempt: &Attempt, member: &Member) -> JobSpec
     let is_closed = |node: u32| attempt.closed.iter().any(|claim| claim.node == node);
     // Pods move one by one, so even a gang that offers all of its places must stay in its rack.
     let other = attempt.assignment.claims.iter().map(|claim| claim.node).min_by_key(|node| is_closed(*node));
-    let labels = &member.cluster().status.node_labels;
     for requirement in &mut spec.node_selector.0 {
         if let Requirement::Same(label) = requirement
             && let Some(value) = other.and_then(|node| labels.value_of(node, label))

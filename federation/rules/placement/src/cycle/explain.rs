@@ -20,6 +20,7 @@ use crate::offer::cost::Quote;
 use crate::offer::deadline::Pace;
 use crate::offer::feasible::{Offer, could_ever_fit, offers, room, usage};
 use crate::offer::health::exclusions;
+use crate::offer::network;
 use crate::offer::score::{Rank, Score};
 use crate::queue::hold::Hold;
 use crate::queue::order::{Bucket, Class};
@@ -393,10 +394,13 @@ impl Cycle<'_> {
         });
         let score = fit.as_ref().ok().map(|fit| score(rank.clone(), name, fit));
         let health = &member.cluster().status.health;
-        let notes = fit
+        let mut notes: Vec<String> = fit
             .iter()
             .flat_map(|fit| size_note(&demand.spec).into_iter().chain(ranking(health, &fit.claims)))
             .collect();
+        if fit.as_ref().err().is_none_or(Rejected::is_temporary) {
+            notes.extend(network::warnings(&demand.spec, member.cluster(), &offer, fit.as_ref().ok()));
+        }
         Judged { offer, rank, score, notes, rejected: fit.err() }
     }
 }

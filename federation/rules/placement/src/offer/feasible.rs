@@ -6,14 +6,15 @@ use std::sync::Arc;
 
 use muster_model::{
     Capability, GpuModel, GrantPolicy, NodeFree, NodeShape, Nodes, PartitionPolicy, PriceClass, Readiness,
-    Resources, SpotUse, Taint, TaintEffect, TimeMs, level,
+    Resources, SpotUse, Taint, TaintEffect, TimeMs, level, node_keys,
 };
 
 use super::cost::Quote;
 use super::deadline;
 use super::health::check_excluded_gpus;
-use super::node_subsets::{NodeSubset, one_value, subsets, taint_on_gpus};
-use super::storage::{has_volumes, runs_with_volumes};
+use super::network::drop_needless_spans;
+use super::node_subsets::{NodeSubset, Zones, one_value, subsets, taint_on_gpus};
+use super::storage::{has_volumes, runs_with_volumes, supports_files};
 use super::whole_nodes;
 use crate::known::member::Member;
 use crate::known::prices::Prices;
@@ -40,6 +41,7 @@ pub struct Offer {
     pub policy: GrantPolicy,
     /// Whether pods that prefer one topology domain may be spread over several.
     pub apart: bool,
+    pub zones: Zones,
     /// Whether an interruption could make the job miss its deadline.
     pub risks_deadline: bool,
     pub quote: Quote,
@@ -82,7 +84,8 @@ pub fn offers(
     let priced = ways.map(|(gpus, subset)| {
         fits_a_node(demand, gpus, nodes, subset)?;
         let offer = offer(prices, demand, member, gpus.clone(), now)?;
-        Ok(Offer { nodes: subset.nodes.clone(), by_set: subset.by_set.clone(), apart: subset.apart, ..offer })
+        let NodeSubset { nodes, by_set, apart, zones } = subset.clone();
+        Ok(Offer { nodes, by_set, apart, zones, ..offer })
     });
     let (mut offers, mut refusals) = (Vec::new(), Vec::new());
     for result in priced {
@@ -91,6 +94,7 @@ pub fn offers(
             Err(refusal) => refusals.push(refusal),
         }
     }
+    drop_needless_spans(&mut offers, |offer| could_ever_fit(demand, offer, nodes).is_ok());
     match refusals.into_iter().next() {
         Some(refusal) if offers.is_empty() => Err(refusal),
         _ => Ok(offers),
@@ -194,7 +198,10 @@ pub fn could_ever_fit(demand: &Demand, offer: &Offer, nodes: &Nodes) -> Result<(
             pods: pods(demand),
             request: total_request(demand, &offer.gpus),
             total: free_of(&empty, offer).0,
-            one: one_value(demand).filter(|_| !offer.apart).map(|(label, _)| Arc::clone(label)),
+            one: match offer.zones {
+                Zones::One => Some(node_keys::ZONE.into()),
+                _ => one_value(demand).filter(|_| !offer.apart).map(|(label, _)| Arc::clone(label)),
+            },
         }),
     }
 }
@@ -215,7 +222,8 @@ fn offer(
     let policy = demand.policy(cluster);
     let avoided = demand.spec.rules.share_of.map(|job| cluster.status.health.failures_of(job));
     let avoided = avoided.filter(|nodes| !nodes.is_empty()).map(Arc::new);
-    Ok(Offer { gpus, nodes: None, avoided, by_set: Vec::new(), policy, apart: false, risks_deadline, quote })
+    let NodeSubset { nodes, by_set, apart, zones } = NodeSubset::default();
+    Ok(Offer { gpus, nodes, avoided, by_set, policy, apart, zones, risks_deadline, quote })
 }
 
 fn is_wanted(_: &Demand, member: &Member) -> Result<(), Rejected> {
@@ -381,23 +389,6 @@ fn leaves_checkpoint_place_open(demand: &Demand) -> bool {
     let has_workdir = demand.spec.rules.files.as_ref().is_some_and(|files| files.workdir.is_some());
     let may_be_absolute = demand.spec.constraints.needs_kubernetes.is_some();
     !dir.depends_on_image && !has_workdir && !may_be_absolute
-}
-
-/// A recent agent may still have a backend without working folders and outputs.
-fn supports_files(demand: &Demand, member: &Member) -> Result<(), Rejected> {
-    let is_needed = demand.spec.rules.files.as_ref().is_some_and(|files| files.needs_support());
-    let refusal = &member.cluster().status.file_support.refusal;
-    if is_needed && !refusal.is_empty() && !muster_model::mutant!(file_refusals_are_ignored) {
-        return Err(Rejected::NoJobFiles(Arc::clone(refusal)));
-    }
-    let depends_on_image = demand.spec.checkpoint_dir().is_some_and(|dir| dir.depends_on_image);
-    // A machine that runs images pulls them itself, and so knows their working folders.
-    let is_cluster =
-        member.cluster().has(Capability::Images) && member.cluster().has(Capability::AllPodFields);
-    if depends_on_image && is_cluster {
-        return Err(Rejected::CheckpointDirInImage);
-    }
-    Ok(())
 }
 
 /// Whether each pod set's pod fits an empty Node: eight GPUs on eight Nodes are not one Node with eight.

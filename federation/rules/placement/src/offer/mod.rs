@@ -11,6 +11,7 @@ mod domains;
 pub mod feasible;
 pub mod health;
 pub mod kind;
+pub mod network;
 pub mod node_subsets;
 pub mod resolve;
 pub mod score;

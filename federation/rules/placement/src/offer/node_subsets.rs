@@ -13,6 +13,7 @@ use muster_model::{
 use super::affinity::{NodeSet, allowed, selected};
 use super::devices::{restricts, with_devices};
 use super::health::without_excluded;
+use super::network::by_zone;
 use crate::known::member::Member;
 use crate::reason::rejected::Rejected;
 use crate::request::demand::{Demand, pods};
@@ -26,20 +27,35 @@ pub struct NodeSubset {
     pub by_set: Vec<Arc<BTreeSet<u32>>>,
     /// Whether pods that prefer one topology domain may be spread over several.
     pub apart: bool,
+    pub zones: Zones,
+}
+
+/// How a subset relates to the zones of its member.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Zones {
+    /// The member has one zone, or the job's pods do not care.
+    #[default]
+    Any,
+    /// It was cut down to one zone.
+    One,
+    /// It serves only a gang that no single zone could hold.
+    Several,
 }
 
 /// Returns the Node subsets of a member that a job may use.
 pub fn subsets(demand: &Demand, member: &Member) -> Result<Vec<NodeSubset>, Rejected> {
     let ClusterStatus { nodes, node_labels, .. } = &member.cluster().status;
     let whole = allowed_nodes(demand, member)?;
-    let Some((label, is_must)) = one_value(demand) else { return Ok(vec![whole]) };
+    let Some((label, is_must)) = one_value(demand) else {
+        return Ok(by_zone(&demand.spec, member.cluster(), whole));
+    };
     if !node_labels.are_told() {
         return without_labels(demand, member, whole);
     }
     let alike = node_labels.alike(label, nodes.free.len() as u32);
     let mut subsets: Vec<NodeSubset> = alike.filter_map(|alike| whole.within(&alike)).collect();
     if !is_must {
-        subsets.push(NodeSubset { apart: true, ..whole });
+        subsets.extend(by_zone(&demand.spec, member.cluster(), NodeSubset { apart: true, ..whole }));
     }
     if subsets.is_empty() {
         return Err(Rejected::NodeLabels(Requirement::Same(Arc::clone(label))));
@@ -86,7 +102,7 @@ fn allowed_nodes(demand: &Demand, member: &Member) -> Result<NodeSubset, Rejecte
     let listed = |nodes: NodeSet| Arc::new(nodes.unwrap_or_else(|| (0..count).collect()));
     let by_set: Vec<_> = by_set.into_iter().map(listed).collect();
     let all = by_set.iter().flat_map(|nodes| nodes.iter().copied()).collect();
-    Ok(NodeSubset { nodes: Some(Arc::new(all)), by_set, apart: false })
+    Ok(NodeSubset { nodes: Some(Arc::new(all)), by_set, ..NodeSubset::default() })
 }
 
 /// Removes the Nodes that are tainted or quarantined, or whose driver or processor does not suit the job.
@@ -173,10 +189,11 @@ pub fn one_value(demand: &Demand) -> Option<(&Arc<str>, bool)> {
 
 impl NodeSubset {
     /// The part that lies in one rack or zone; `None` if that leaves a pod set without Nodes.
-    fn within(&self, alike: &BTreeSet<u32>) -> Option<NodeSubset> {
+    pub(super) fn within(&self, alike: &BTreeSet<u32>) -> Option<NodeSubset> {
         let part = |nodes: &BTreeSet<u32>| Some(Arc::new(nodes & alike)).filter(|part| !part.is_empty());
         let by_set = self.by_set.iter().map(|nodes| part(nodes)).collect::<Option<_>>()?;
-        Some(NodeSubset { nodes: Some(part(self.nodes.as_deref().unwrap_or(alike))?), by_set, apart: false })
+        let nodes = part(self.nodes.as_deref().unwrap_or(alike))?;
+        Some(NodeSubset { nodes: Some(nodes), by_set, ..NodeSubset::default() })
     }
 
     /// The shapes of the Nodes that one pod set may use, or any set (`None`).

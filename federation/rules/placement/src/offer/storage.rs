@@ -1,4 +1,4 @@
-//! The filters for a job's claims and named volumes.
+//! The filters for a job's claims, named volumes and files.
 
 use std::sync::Arc;
 
@@ -37,4 +37,23 @@ pub(super) fn runs_with_volumes(demand: &Demand, cluster: &Cluster) -> Option<Re
     }
     let unmountable = constraints.needs_mounts.clone().filter(|_| !cluster.status.can_fence);
     Some(unmountable.map_or(Ok(()), |field| Err(Rejected::CannotMount(field))))
+}
+
+/// A recent agent may still have a backend without working folders and outputs.
+pub(super) fn supports_files(demand: &Demand, member: &Member) -> Result<(), Rejected> {
+    let has_files = demand.spec.rules.files.as_ref().is_some_and(|files| files.needs_support());
+    // A launcher's remote shell comes into a pod in the same way as files.
+    let is_needed = has_files || *demand.spec.constraints.demands.launcher;
+    let refusal = &member.cluster().status.file_support.refusal;
+    if is_needed && !refusal.is_empty() && !muster_model::mutant!(file_refusals_are_ignored) {
+        return Err(Rejected::NoJobFiles(Arc::clone(refusal)));
+    }
+    let depends_on_image = demand.spec.checkpoint_dir().is_some_and(|dir| dir.depends_on_image);
+    // A machine that runs images pulls them itself, and so knows their working folders.
+    let is_cluster =
+        member.cluster().has(Capability::Images) && member.cluster().has(Capability::AllPodFields);
+    if depends_on_image && is_cluster {
+        return Err(Rejected::CheckpointDirInImage);
+    }
+    Ok(())
 }

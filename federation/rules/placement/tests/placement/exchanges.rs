@@ -63,6 +63,16 @@ fn they_stay_in_the_rack_of_the_others() {
 }
 
 #[test]
+fn a_gangs_pods_stay_in_the_zone_of_the_others() {
+    let member = |nodes: &str| {
+        let zone = "nodes:topology.kubernetes.io/zone";
+        format!("member m onPrem onprem/berlin 4*8xA100 {zone}=a:{nodes} {zone}=b:3\n job j 2x8 gang")
+    };
+    assert_eq!(exchanged(&mut missing(&member("0-2"), &[0])), [(2, 1)]);
+    assert_eq!(exchanged(&mut missing(&member("0-1"), &[0])), [], "only other zones have room");
+}
+
+#[test]
 fn a_bound_that_was_met_at_the_start_holds_no_pod_back() {
     let text = "member m onPrem onprem/berlin 3*8xA100\n job j 2x8 for=30 deadline=60";
     let mut world = missing(text, &[0]);

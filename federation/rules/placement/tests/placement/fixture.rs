@@ -13,7 +13,7 @@
 //!  job NAME PODSxGPUS [PODSxGPUS] [cpu=CORES] [model=M] [node:K=V] [above:K=N] [same:K] [near:K] [tol=KEY] [active=S] [place=NAME] OPTIONS..
 //!           [on=TERM|TERM].. [kubernetes mounts old suspend resized namesake] [grace=MINUTES]    TERM = K=V,V&K!=V; one `on=` for each pod set
 //!           [of=COMPLETIONS] [spread=Cluster|Clusters]    independent pods
-//!           [image=NAME] [entrypoint replica]
+//!           [image=NAME] [entrypoint replica gang]
 //!  OPTIONS = spot=U max=USD for=MINUTES deadline=MINUTES ckpt=MINUTES restart=MINUTES
 //!            policy=P fence=S data=NAME,.. sel:K=V gpus=any|ordered:M[:N],..
 //!            ckptGiB=N store=REGION ran=REGION    size and region of the checkpoint; the region of the first run
@@ -425,6 +425,9 @@ fn job(words: &[&str], revision: u64) -> Status {
     let completion = match option(words, "of=") {
         Some(all) => {
             Completion { parallelism: pod_sets[0].count, completions: all.parse().ok(), indexed: true }
+        }
+        None if words.contains(&"gang") => {
+            Completion { parallelism: pod_sets[0].count, completions: Some(pod_sets[0].count), indexed: true }
         }
         None => Completion { parallelism: 1, completions: Some(1), indexed: false },
     };

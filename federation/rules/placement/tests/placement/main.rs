@@ -23,3 +23,4 @@ mod spread;
 mod store;
 mod stuck;
 mod volumes;
+mod zones;
