@@ -72,7 +72,7 @@ impl KubernetesBackend {
         outage: watch::Sender<bool>,
         owner: &str,
         state: &Path,
-        KubernetesSettings { fence, dataset_volume, namespaces, site_files, pull_secret }: KubernetesSettings,
+        KubernetesSettings { fence, dataset_volume, namespaces, site_files, gang_network, pull_secret }: KubernetesSettings,
         team_cache: TeamCache,
     ) -> Result<KubernetesBackend, ConnectError> {
         let marks = Marks::open(state).map_err(ConnectError::State)?;
@@ -111,6 +111,7 @@ impl KubernetesBackend {
             helper_image,
             team_cache,
             site_files,
+            gang_network,
             pull_secret,
             calls,
             owner: owner.to_owned(),

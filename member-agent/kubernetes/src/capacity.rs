@@ -17,6 +17,7 @@ use crate::nodes::inventory::ClusterNodes;
 use crate::nodes::place::place;
 use crate::objects::datasets::POD_COPY_MIB;
 use crate::objects::files_volume::NO_IMAGE;
+use crate::objects::gang_network::{GangNetwork, devices};
 
 /// File that records which cluster the state folder belongs to.
 const CLUSTER_FILE: &str = "cluster.json";
@@ -94,6 +95,11 @@ impl Capacity for KubernetesBackend {
 }
 
 impl KubernetesBackend {
+    /// Returns the line of a member's entry that gives gangs the network devices of the Nodes, if they have any.
+    pub fn proposed_network(&self) -> Option<String> {
+        GangNetwork::proposal(self.inner.view.nodes().values().flat_map(devices))
+    }
+
     /// Returns why pods cannot read datasets, or `None` if they can.
     pub(crate) fn data_refusal(&self) -> Option<&'static str> {
         let can_read = self.inner.dataset_volume.is_some() || self.inner.helper_image.is_some();
@@ -122,7 +128,9 @@ fn set_nodes(capacity: &mut CapacityChange, nodes: ClusterNodes) {
 async fn watch_cluster(cluster: KubernetesBackend, mut known: CapacityChange, report: Report) {
     let (mut inventory, mut fencing) = (cluster.inventory(), cluster.fencing().await);
     let (found, mut has_autoscaler) = watch::channel(false);
-    let _search = AbortOnDropHandle::new(tokio::spawn(look_for_autoscaler(cluster, found)));
+    let _search = AbortOnDropHandle::new(tokio::spawn(look_for_autoscaler(cluster.clone(), found)));
+    let mut proposal = None;
+    propose_network(&cluster, &mut proposal);
     loop {
         let refusal = fencing.borrow_and_update().refusal();
         let mut now = CapacityChange {
@@ -137,6 +145,9 @@ async fn watch_cluster(cluster: KubernetesBackend, mut known: CapacityChange, re
             Ok(nodes) => set_nodes(&mut now, nodes),
             Err(error) => tracing::error!(%error, "cannot save the positions of Nodes"),
         }
+        if now.node_labels != known.node_labels {
+            propose_network(&cluster, &mut proposal);
+        }
         if now != known {
             known = now;
             report(known.clone());
@@ -148,6 +159,20 @@ async fn watch_cluster(cluster: KubernetesBackend, mut known: CapacityChange, re
             Ok(()) = fencing.changed() => {}
             Ok(()) = has_autoscaler.changed() => {}
         }
+    }
+}
+
+/// Logs the line that the member's entry lacks, unless it is the `last` one that was logged.
+fn propose_network(cluster: &KubernetesBackend, last: &mut Option<String>) {
+    if cluster.inner.gang_network.is_some() {
+        return;
+    }
+    if let Some(line) = cluster.proposed_network().filter(|line| last.as_ref() != Some(line)) {
+        tracing::warn!(
+            line,
+            "gangs leave the Nodes' network devices unused; add this line to the member's entry"
+        );
+        *last = Some(line);
     }
 }
 

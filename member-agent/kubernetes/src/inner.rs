@@ -42,6 +42,7 @@ pub(crate) struct Inner {
     pub(crate) site_files: std::collections::BTreeMap<String, bytes::Bytes>,
     /// The image of the helpers that copy files.
     pub(crate) helper_image: Option<String>,
+    pub(crate) gang_network: Option<crate::objects::gang_network::GangNetwork>,
     pub(crate) pull_secret: Option<std::path::PathBuf>,
     pub(crate) doorbell: contact::Doorbell,
     /// Pods that were recently cleared for a move. The lock serializes the checks, of which a drain runs one per attempt.

@@ -48,6 +48,7 @@ pub use files::{moves_files, run_files_helper};
 pub use nodes::exporters::Exporter;
 pub use nodes::inventory::{ClusterNodes, Inventory};
 pub use nodes::notices::taint_node;
+pub use objects::gang_network::GangNetwork;
 pub use objects::site_files::SITE_FOLDER;
 pub use settings::KubernetesSettings;
 

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use serde_json::Value;
 
 use crate::fencing::FenceConfig;
+use crate::objects::gang_network::GangNetwork;
 
 #[derive(Clone, Debug, Default)]
 pub struct KubernetesSettings {
@@ -18,6 +19,8 @@ pub struct KubernetesSettings {
     pub namespaces: Vec<String>,
     /// The contents of the files that the site's variables name, by variable.
     pub site_files: BTreeMap<String, bytes::Bytes>,
+    /// The fast network that the pods of gangs get.
+    pub gang_network: Option<GangNetwork>,
     /// The Docker configuration that pulls the helpers' image.
     pub pull_secret: Option<PathBuf>,
 }

@@ -42,6 +42,12 @@ pub async fn examine_cluster(
         let name = backend.node_name(signal.node).unwrap_or_default();
         findings.push(Finding::new("Signal", Err(format!("Node {name} reports {}", signal.message))));
     }
+    if let Some(line) = backend.proposed_network() {
+        findings.push(Finding::new(
+            "Network",
+            Ok(format!("gangs use its devices if the member's entry has `{line}`")),
+        ));
+    }
     let route = if access.is_in_cluster() { Route::direct() } else { Route::ApiServer(backend.client()) };
     let mut exporters = describe_exporters(route, backend.exporters()).await;
     if exporters.is_empty() {

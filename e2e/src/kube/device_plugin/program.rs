@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::Args;
+use muster_model::is_network_device;
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::watch;
 use tokio_stream::wrappers::UnixListenerStream;
@@ -24,8 +25,6 @@ pub const OTHER_RESOURCE: &str = "amd.com/gpu";
 pub const FOLDER: &str = "/var/lib/kubelet/device-plugins";
 /// File name of the kubelet's socket.
 const KUBELET: &str = "kubelet.sock";
-/// File name of the plugin's socket.
-const SOCKET: &str = "simulated-gpus.sock";
 /// Polling interval for the file of failed GPUs.
 const LOOK: Duration = Duration::from_millis(100);
 
@@ -35,7 +34,7 @@ pub struct PluginOptions {
     /// The folder of the kubelet's socket
     #[arg(long, default_value = FOLDER)]
     folder: PathBuf,
-    /// Resource name of the GPUs
+    /// Resource name of the GPUs, or that of network adapters to stand in for
     #[arg(long, default_value = RESOURCE)]
     resource: String,
     /// File that lists the numbers of failed GPUs, one per line
@@ -45,14 +44,15 @@ pub struct PluginOptions {
 
 /// Runs until the kubelet restarts, which removes the sockets of all plugins.
 pub async fn run(options: &PluginOptions) -> anyhow::Result<()> {
-    let (kubelet, socket) = (options.folder.join(KUBELET), options.folder.join(SOCKET));
+    let (kubelet, socket) = (options.folder.join(KUBELET), options.folder.join(socket_of(&options.resource)));
     until_listening(&kubelet).await;
     if socket.exists() {
         std::fs::remove_file(&socket).context("the socket of an earlier plugin")?;
     }
     let listener = UnixListener::bind(&socket).with_context(|| socket.display().to_string())?;
     let (devices, seen) = watch::channel(gpus::read(&options.failed)?);
-    let service = DevicePluginServer::new(Service { devices: seen });
+    let service =
+        DevicePluginServer::new(Service { devices: seen, is_network: is_network_device(&options.resource) });
     let serving =
         Server::builder().add_service(service).serve_with_incoming(UnixListenerStream::new(listener));
     let registered = async {
@@ -63,6 +63,11 @@ pub async fn run(options: &PluginOptions) -> anyhow::Result<()> {
         served = serving => served.context("serve the kubelet"),
         registered = registered => registered,
     }
+}
+
+/// Returns the file name of the plugin's socket. A Node may have one plugin for GPUs and one for its network.
+fn socket_of(resource: &str) -> String {
+    if is_network_device(resource) { "simulated-network.sock" } else { "simulated-gpus.sock" }.to_owned()
 }
 
 /// Waits until the kubelet accepts connections; its socket file appears slightly earlier.
@@ -77,7 +82,7 @@ async fn register(kubelet: &Path, resource: &str) -> anyhow::Result<()> {
     let channel = endpoint.connect().await.context("the kubelet's socket")?;
     let request = RegisterRequest {
         version: "v1beta1".to_owned(),
-        endpoint: SOCKET.to_owned(),
+        endpoint: socket_of(resource),
         resource_name: resource.to_owned(),
         options: Some(DevicePluginOptions::default()),
     };

@@ -1,5 +1,6 @@
 //! The members file, which lists the members and their resources.
 
+mod gang_network;
 mod images;
 mod site;
 mod slurm;
@@ -8,7 +9,7 @@ mod volumes;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use muster_backend_kubernetes::FenceConfig;
+use muster_backend_kubernetes::{FenceConfig, GangNetwork};
 use muster_backend_process::UidRange;
 use muster_kubeapi::kinds::quantity;
 use muster_member_agent::{BackendSettings, DISK_NAME_MAX_BYTES};
@@ -82,6 +83,9 @@ pub struct MemberEntry {
     /// Whether pods reach the hub at the agent's addresses; none: the agent judges that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hub_access: Option<bool>,
+    /// The fast network that the pods of gangs get on a `kubernetes` member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gang_network: Option<GangNetwork>,
     /// Whether pods run only on the CPUs near their GPUs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pin_cpus: bool,
@@ -215,6 +219,8 @@ impl MemberEntry {
         if let Some(UidRange { first, last }) = self.uid_range {
             labels.insert(label::UID_RANGE.to_owned(), format!("{first}-{last}"));
         }
+        labels
+            .extend(self.gang_network.as_ref().map(|_| (label::GANG_NETWORK.to_owned(), "true".to_owned())));
         if self.is_slurm_site() {
             labels.insert(label::SLURM.to_owned(), "true".to_owned());
         }
@@ -251,6 +257,7 @@ impl MemberEntry {
             env: BTreeMap::new(),
             team_cache: None,
             hub_access: None,
+            gang_network: None,
             pin_cpus: false,
             images: None,
             limits: false,

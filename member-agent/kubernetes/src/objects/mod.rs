@@ -4,6 +4,7 @@ pub mod datasets;
 pub mod documents;
 pub mod files_volume;
 pub mod gang;
+pub mod gang_network;
 pub mod manifest;
 pub mod namespaces;
 pub mod priority;

@@ -54,6 +54,9 @@ impl Inner {
             drop_product_selectors(&mut pod.template);
         }
         let mut started = Started { warnings: Box::pin(self.give_cache(&mut pod)).await? };
+        if let Some((network, node)) = self.gang_network.as_ref().zip(self.view.node(&pod.node)) {
+            started.warnings.extend(network.give(&mut pod, &node)?);
+        }
         site_files::mount(&mut pod, &self.site_files)?;
         if let Some(file) = &self.pull_secret {
             pull_secret::add(&mut pod, file, &self.calls).await?;

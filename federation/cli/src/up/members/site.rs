@@ -45,6 +45,7 @@ impl MemberEntry {
         if self.hub_access == Some(true) && self.is_cluster() && self.fence.is_none() {
             return Err("hubAccess: Pods get `muster` from fence.image; add a fence to the entry".to_owned());
         }
+        self.check_gang_network()?;
         self.site_volumes()?;
         self.slurm_settings()?;
         self.team_cache()?;
@@ -59,6 +60,7 @@ impl MemberEntry {
         settings.site.team_cache = self.team_cache()?;
         settings.site.hub_access = self.hub_access;
         settings.site.volumes = self.site_volumes()?.into();
+        settings.kubernetes.gang_network.clone_from(&self.gang_network);
         settings.process.has_limits = self.limits;
         settings.slurm = self.slurm_settings()?;
         let mut paths = Vec::new();
@@ -105,13 +107,7 @@ impl MemberEntry {
 
     /// Returns `None` for a plain value.
     fn site_file(&self, name: &str, value: &Value) -> Result<Option<SiteFile>, String> {
-        let is_name = name.starts_with(|c: char| !c.is_ascii_digit())
-            && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-        if !is_name || name.starts_with("MUSTER_") {
-            return Err(format!(
-                "env: {name:?} must have only letters, digits and _, and not begin with MUSTER_"
-            ));
-        }
+        check_variable(name)?;
         // YAML would turn 12.10 into 12.1, and `no` into false.
         if value.is_string() || value.is_i64() {
             return Ok(None);
@@ -145,4 +141,15 @@ impl MemberEntry {
         }
         Ok(cache)
     }
+}
+
+pub(super) fn check_variable(name: &str) -> Result<(), String> {
+    let is_name = name.starts_with(|c: char| !c.is_ascii_digit())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+    if !is_name || name.starts_with("MUSTER_") {
+        return Err(format!(
+            "env: {name:?} must have only letters, digits and _, and not begin with MUSTER_"
+        ));
+    }
+    Ok(())
 }
