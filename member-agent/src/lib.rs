@@ -33,6 +33,7 @@ mod identity;
 mod inventory;
 mod join;
 mod journal;
+mod launcher;
 mod metrics;
 mod mirror;
 mod nodes;

@@ -13,6 +13,8 @@ use muster_model::MemberName;
 use muster_tracking::mlflow::{Error, Server, URI_VARIABLE};
 use serde_json::json;
 
+use crate::launcher::LauncherKeys;
+
 /// The tag that is the same for a pod and those that replace it.
 const WORK_TAG: &str = "muster.work";
 const RUN_VARIABLE: &str = "MLFLOW_RUN_ID";
@@ -29,12 +31,14 @@ pub(crate) struct PodDefaults {
     /// The id of the W&B run that the pod and its replacements share.
     wandb_run: Option<String>,
     has_hang_timeout: bool,
+    launcher_keys: Option<LauncherKeys>,
 }
 
 impl PodDefaults {
     pub(crate) fn new(
         site: Arc<BTreeMap<String, String>>,
         member: &MemberName,
+        launcher_keys: &LauncherKeys,
         start: &PodStart,
     ) -> PodDefaults {
         let attempt = &start.attempt;
@@ -50,7 +54,8 @@ impl PodDefaults {
         let continues = attempt.spec.checkpoint_dir().is_some() || attempt.checkpoint.is_some();
         let wandb_run =
             if continues { work.map(|index| format!("{}-{index}", attempt.job_uid())) } else { None };
-        PodDefaults { site, tags, wandb_run, has_hang_timeout: attempt.spec.rules.hang_timeout.is_some() }
+        let has_hang_timeout = attempt.spec.rules.hang_timeout.is_some();
+        PodDefaults { site, tags, wandb_run, has_hang_timeout, launcher_keys: Some(launcher_keys.clone()) }
     }
 
     /// Adds the variables. Returns a warning if an earlier pod's run cannot be continued.
@@ -72,6 +77,9 @@ impl PodDefaults {
             if self.has_hang_timeout {
                 variables.set_default("PYTHONUNBUFFERED", "1");
             }
+        }
+        if let Some(keys) = &self.launcher_keys {
+            keys.add_to(pod);
         }
         if pod.view().has_surroundings() {
             self.add_for_program(pod);

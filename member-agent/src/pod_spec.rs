@@ -12,7 +12,7 @@ use muster_shim::clock::ClockReading;
 
 use crate::child_pod::ChildPod;
 use crate::data::DataFolder;
-use crate::{pod_names, pod_template};
+use crate::{launcher, pod_names, pod_template};
 
 pub(crate) fn spec(
     start: &PodStart,
@@ -23,7 +23,8 @@ pub(crate) fn spec(
     folder: &DataFolder,
 ) -> Result<PodSpec, Arc<str>> {
     let child = ChildPod::of(&start.attempt, start.index, start.generation);
-    let template = pod_template::of(start, child.as_ref())?;
+    let mut template = pod_template::of(start, child.as_ref())?;
+    launcher::wrap_command(&mut template, start.gpus.len())?;
     let identity = PodIdentity {
         name: start.name.clone(),
         namespace: start.attempt.job.namespace.to_string(),

@@ -29,6 +29,7 @@ use crate::data::Trees;
 use crate::events::{Events, News};
 use crate::hub_access;
 use crate::hub_addresses::HubAddresses;
+use crate::launcher::LauncherKeys;
 use crate::mirror::{PodDetail, name_on_cluster, node_name};
 use crate::pod_defaults::PodDefaults;
 use crate::pod_spec::{grant, spec};
@@ -44,13 +45,19 @@ const UNKNOWN_LOOKS: u32 = 3;
 /// The search for a pod's checkpoint.
 pub(crate) type Restoring = futures::future::BoxFuture<'static, Result<backend::Restore, String>>;
 
+/// The means by which pods reach the hub and each other.
+pub(crate) struct PodAccess {
+    pub(crate) hub: HubAddresses,
+    pub(crate) launcher_keys: LauncherKeys,
+}
+
 /// Executes the machine's pod actions.
 pub(crate) struct Pods {
     pub(crate) replicas: Replicas,
     backend: Arc<dyn Backend>,
     trees: Trees,
     member: MemberName,
-    hub: HubAddresses,
+    access: PodAccess,
     site: Arc<BTreeMap<String, String>>,
     volumes: Arc<[muster_backend::volumes::SiteVolume]>,
     pub(crate) gpus: GpuNames,
@@ -70,7 +77,7 @@ impl Pods {
         backend: Arc<dyn Backend>,
         trees: Trees,
         config: &crate::AgentConfig,
-        hub: &HubAddresses,
+        access: PodAccess,
         gpus: GpuNames,
         events: Events,
         look: Arc<Notify>,
@@ -87,7 +94,7 @@ impl Pods {
             backend,
             trees,
             member,
-            hub: hub.clone(),
+            access,
             site,
             volumes: config.settings.site.volumes.clone(),
             gpus,
@@ -133,10 +140,11 @@ impl Pods {
             Ok(mut spec) => {
                 spec.gpu_access = self.gpus.access(&start.gpus, self.pins_cpus);
                 if start.attempt.spec.rules.delegation.is_some() {
-                    hub_access::add_variables(&mut spec.template, start.id.epoch, &self.hub.all());
+                    hub_access::add_variables(&mut spec.template, start.id.epoch, &self.access.hub.all());
                 }
                 spec.volumes.of_member = self.volumes.clone();
-                let defaults = PodDefaults::new(self.site.clone(), &self.member, start);
+                let defaults =
+                    PodDefaults::new(self.site.clone(), &self.member, &self.access.launcher_keys, start);
                 self.call(start.id, Call::Defaults(defaults));
                 self.call(start.id, Call::Start(Box::new(spec)));
                 self.fetch_files(start, restore);

@@ -39,10 +39,17 @@ pub enum ServerCommand {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },
+    /// Connect the pods of a gang for mpirun or deepspeed (started by the agent, in those pods)
+    #[command(hide = true, disable_help_flag = true, disable_version_flag = true)]
+    Launcher {
+        /// Arguments that only the agent's version defines
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        args: Vec<String>,
+    },
     /// Keep an agent or a replica paused during a fault (started by that process)
     #[command(hide = true)]
     Guard(guard::GuardArgs),
-    /// Check a member's GPUs, driver and runtime with a small job, and print a report
+    /// Check a member's GPUs, driver, runtime or network with a small job, and print a report
     Doctor(doctor::DoctorArgs),
     /// Print another system's configuration as objects for the hub
     Import(import::ImportArgs),
@@ -62,10 +69,11 @@ pub fn run(command: ServerCommand, commit: Option<&'static str>) -> anyhow::Resu
         muster_controller::set_commit(commit);
     }
     match command {
-        // These three run once per pod, so they start without an async runtime or TLS.
+        // These four run once per pod, so they start without an async runtime or TLS.
         ServerCommand::Shim(args) => Ok(agent::shim(&args)),
         ServerCommand::Fence(args) => Ok(agent::fence(args)),
         ServerCommand::PodFiles { args } => muster_backend_kubernetes::run_files_helper(&args),
+        ServerCommand::Launcher { args } => Ok(muster_launcher::run(&args)),
         ServerCommand::Controller(args) => {
             let mut builder = Builder::new_multi_thread();
             builder.thread_keep_alive(IDLE_THREAD_TIME);

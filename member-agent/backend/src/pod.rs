@@ -129,9 +129,9 @@ impl PodSpec {
         self.identity.name == self.identity.job
     }
 
-    /// Whether its program has a token for the hub, and so needs `muster`.
-    pub fn has_hub_access(&self) -> bool {
-        self.view().program().sets(variable::HUB_TOKEN)
+    /// Whether its program needs the command `muster`: it has a token for the hub, or a launcher.
+    pub fn needs_muster(&self) -> bool {
+        self.view().program().sets(variable::HUB_TOKEN) || self.view().has_launcher()
     }
 
     /// Whether it gets `PORT` and its probes on every backend.

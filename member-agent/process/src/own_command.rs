@@ -1,4 +1,4 @@
-//! Gives the command `muster` to pods with hub access.
+//! Gives the command `muster` to pods with hub access or a launcher.
 //!
 //! They share one copy of this executable in `STATE/bin`. It has its own C library, so it also runs in images and on the
 //! compute nodes of a site.
@@ -23,7 +23,7 @@ static TURN: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
 
 /// Puts the command on the `PATH` of a pod's program, and returns its folder. Blocks.
 pub(crate) fn give(pod: &PodSpec, plan: &mut PodPlan, state: &Path) -> io::Result<Option<PathBuf>> {
-    if !pod.has_hub_access() {
+    if !pod.needs_muster() {
         return Ok(None);
     }
     let name = pod.view().program().name();

@@ -119,12 +119,15 @@ impl SlurmBackend {
             });
         }
         let whole = self.announced.lock().get(&pod.id).cloned().unwrap_or_default();
-        let needs = Needs::of(&pod, &whole)?;
+        let mut needs = Needs::of(&pod, &whole)?;
         let (images, mut warnings) = match &self.images {
             Some(images) => images.apply(&mut pod).await?,
             None => (BTreeMap::new(), Vec::new()),
         };
         warnings.extend(drop_images(&mut pod));
+        if pod.view().has_launcher() {
+            needs = needs.for_launcher(!images.is_empty());
+        }
         let task = Task {
             pod: pod.id.to_string(),
             rank: pod.gang.as_ref().map(|gang| gang.rank),

@@ -36,6 +36,9 @@ pub(crate) struct Needs {
     pub(crate) progress_ms: Option<u64>,
     /// Set for a program that calls `srun` itself. Each pod then stands for a node.
     pub(crate) tasks_per_node: Option<u64>,
+    /// Whether each pod needs a node of its own, although it calls no `srun`.
+    #[serde(default)]
+    pub(crate) has_own_nodes: bool,
     /// A batch script's own options. Slurm gets them in place of the amounts, which then are only the hub's count.
     pub(crate) batch: Option<Batch>,
 }
@@ -74,6 +77,7 @@ impl Needs {
             spare_ms: if signal.is_some() { 0 } else { ending_ms },
             progress_ms: whole.checkpoint_interval.map(progress),
             tasks_per_node: annotation::<std::num::NonZeroU64>(pod, annotation::SLURM_TASKS)?.map(Into::into),
+            has_own_nodes: false,
             batch: None,
         };
         counted.with_batch_options(pod, whole.pods.len().max(1) as u64)
@@ -91,6 +95,19 @@ impl Needs {
         let batch = Batch::checked(options, &self, pods);
         self.batch = Some(batch.map_err(|error| malformed(annotation::SLURM_OPTIONS, error.to_string()))?);
         Ok(self)
+    }
+
+    /// Gives a launcher one node for each pod. Outside an image it starts its tasks through `srun`, one for each GPU.
+    pub(crate) fn for_launcher(self, has_image: bool) -> Needs {
+        if has_image {
+            return Needs { has_own_nodes: true, ..self };
+        }
+        Needs { tasks_per_node: self.tasks_per_node.or(Some(self.gpus.max(1))), ..self }
+    }
+
+    /// Whether each pod stands for a node.
+    pub(crate) fn is_by_node(&self) -> bool {
+        self.tasks_per_node.is_some() || self.has_own_nodes
     }
 
     /// Whether Slurm must name GPUs for the job. An exclusive job pays for those of its nodes, also if it asks for none.
@@ -146,7 +163,7 @@ impl Needs {
         }
         let kind = lane.gpu_type.as_ref().map(|kind| format!("{kind}:")).unwrap_or_default();
         let Needs { gpus, cpus, memory_mib, .. } = *self;
-        let is_by_node = self.tasks_per_node.is_some() || (pods == 1 && !lane.asks_by_task);
+        let is_by_node = self.is_by_node() || (pods == 1 && !lane.asks_by_task);
         let amounts = if is_by_node {
             let tasks = self.tasks_per_node.unwrap_or(1);
             vec![

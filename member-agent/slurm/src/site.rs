@@ -164,7 +164,7 @@ impl Site {
                 (memory_bytes >> 20, needs.memory_mib),
             ];
             let pods = amounts.into_iter().filter_map(|(has, each)| has.checked_div(each)).min().unwrap_or(0);
-            if needs.tasks_per_node.is_some() { pods.min(1) } else { pods }
+            if needs.is_by_node() { pods.min(1) } else { pods }
         };
         self.nodes.iter().filter(|node| node.is_open && lane.covers(node)).map(of_node).sum()
     }

@@ -19,7 +19,7 @@ pub struct Arrow {
 
 /// Every package of the workspace. The model is the common language, so that all but `consensus` (bytes in, bytes out)
 /// may speak it.
-pub const ARROWS: [Arrow; 46] = [
+pub const ARROWS: [Arrow; 47] = [
     Arrow { from: "muster-commit", to: &[] },
     Arrow { from: "muster-mutant", to: &[] },
     Arrow { from: "muster-model", to: &["muster-mutant"] },
@@ -163,6 +163,7 @@ pub const ARROWS: [Arrow; 46] = [
             "muster-shim",
         ],
     },
+    Arrow { from: "muster-launcher", to: &["muster-model"] },
     Arrow { from: "muster-shim", to: &["muster-container", "muster-model"] },
     Arrow {
         from: "muster-backend-simulated",
@@ -229,6 +230,7 @@ pub const ARROWS: [Arrow; 46] = [
             "muster-backend-kubernetes",
             "muster-backend-process",
             "muster-backend-slurm",
+            "muster-launcher",
             "muster-shim",
             "muster-pod",
         ],

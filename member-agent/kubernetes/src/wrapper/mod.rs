@@ -30,7 +30,7 @@ pub(crate) const TOO_OLD: &str = "the member's fence.image is older than its age
     and files in the image's folders are not kept; update that image";
 /// The file that runs the copy of `muster`: the loader of its C library.
 const LOADER: &str = "loader";
-/// The folder within the copy that has only the command `muster`, for the `PATH` of a pod with hub access.
+/// The folder within the copy that has only the command `muster`, for the `PATH` of a pod that needs it.
 const BIN: &str = "bin";
 
 /// The settings of a wrapper.

@@ -180,7 +180,8 @@ fn prepared(words: &[String]) -> anyhow::Result<Command> {
     Ok(command)
 }
 
-/// Returns `USER`, `HOME` and `TMPDIR`, where the image gives the program no usable ones. With hub access, `PATH` gets `muster`.
+/// Returns `USER`, `HOME` and `TMPDIR`, where the image gives the program no usable ones. With hub access or a launcher,
+/// `PATH` gets `muster`.
 fn own_variables() -> Vec<(&'static str, OsString)> {
     let home = path_of(Surroundings::HOME);
     let mut variables = muster_container::user_variables(|name| std::env::var_os(name), Path::new(&home));
@@ -188,7 +189,7 @@ fn own_variables() -> Vec<(&'static str, OsString)> {
         let has_own = access("/tmp", AccessFlags::W_OK).is_ok();
         variables.push(("TMPDIR", if has_own { "/tmp".into() } else { home.into() }));
     }
-    if std::env::var_os(variable::HUB_TOKEN).is_some() {
+    if [variable::HUB_TOKEN, variable::LAUNCHER_KEY].iter().any(|name| std::env::var_os(name).is_some()) {
         let folder = format!("{}/{BIN}", path_of(WRAPPER));
         let path = std::env::var("PATH").unwrap_or_else(|_| "/usr/bin:/bin".to_owned());
         variables.push(("PATH", format!("{folder}:{path}").into()));

@@ -17,13 +17,13 @@ pub(crate) const CHANGED: &str = "changed";
 
 /// Whether a pod gets the wrapper. Only the image knows its own command, and only a helper can bring the wrapper.
 pub(crate) fn is_possible(pod: &PodSpec, image: Option<&str>) -> bool {
-    (pod.view().has_surroundings() || pod.has_hub_access()) && image.is_some() && has_command(pod)
+    (pod.view().has_surroundings() || pod.needs_muster()) && image.is_some() && has_command(pod)
 }
 
 /// Returns the warning for a pod without a wrapper, if it will miss one.
 pub(crate) fn lacking(pod: &PodSpec, image: Option<&str>) -> Option<String> {
     let loss = match (pod.checkpoint(), gathering(pod)) {
-        _ if pod.has_hub_access() => "the pod has `muster` only if its image does",
+        _ if pod.needs_muster() => "the pod has `muster` only if its image does",
         _ if !pod.view().has_surroundings() => return None,
         (Some(_), _) => "a stop reaches only the pod's first process",
         // Without helpers, another warning says that no files are stored.

@@ -2,24 +2,28 @@
 //! that ends with `!` handles SIGTERM, and one that begins with `|` reads a pipe.
 
 use super::order::{Process, StopOrder};
-use super::roles::{Input, Role};
+use super::roles::{Input, of_all};
 
 const HALFWAY_MS: u64 = 15_000;
 
 fn table(text: &str) -> Vec<Process> {
-    let process = |row: &str| {
-        let (ids, command) = row.split_once(' ').unwrap();
+    let rows: Vec<(&str, &str)> = text.split(", ").map(|row| row.split_once(' ').unwrap()).collect();
+    let mut described = Vec::new();
+    for (_, command) in &rows {
+        let input = if command.starts_with('|') { Input::FedPipe } else { Input::File };
+        described.push((command.trim_matches(['|', '!']).split(' ').collect(), input));
+    }
+    let processes = rows.iter().zip(of_all(&described)).map(|((ids, command), role)| {
         let (pid, parent) = ids.split_once('<').unwrap();
-        let words: Vec<&str> = command.trim_matches(['|', '!']).split(' ').collect();
         Process {
             pid: pid.parse().unwrap(),
             parent: parent.parse().unwrap(),
             start_ticks: 0,
-            role: Role::of(&words, if command.starts_with('|') { Input::FedPipe } else { Input::File }),
+            role,
             handles_sigterm: command.ends_with('!'),
         }
-    };
-    text.split(", ").map(process).collect()
+    });
+    processes.collect()
 }
 
 /// Each row has a time, the table at that time, and the processes that get the signal.
@@ -39,6 +43,16 @@ fn the_signal_passes_shells_and_spares_workers() {
         (HALFWAY_MS, "4<1 python train.py!, 5<4 python train.py", &[5]),
         (HALFWAY_MS + 100, "4<1 python train.py!, 6<4 cp", &[]),
     ]);
+}
+
+#[test]
+fn under_a_gangs_launcher_the_ranks_get_the_signal_and_mpi_does_not() {
+    let first = "2<1 /m/loader --library-path /m /m/muster launcher run 1!, 3<2 mpirun.openmpi!, 4<3 python train.py!";
+    let worker = "2<1 /m/muster launcher run 1!, 3<2 bash -c!, 4<3 orted!, 5<4 python train.py!";
+    check(&[(0, first, &[2, 4]), (HALFWAY_MS, first, &[])]);
+    check(&[(0, worker, &[2, 3, 5]), (HALFWAY_MS, worker, &[])]);
+    check(&[(0, "2<1 /m/muster launcher run 1!, 3<2 mpirun!, 4<3 srun!", &[2, 3])]);
+    check(&[(0, "2<1 mpirun!, 3<2 python train.py!", &[2])]);
 }
 
 #[test]
@@ -133,6 +147,7 @@ fn a_program_without_a_handler_is_killed() {
 fn mutants_of_the_order_are_caught() {
     muster_model::mutants::assert_each_is_caught(&[
         ("signals_stop_at_shells", the_signal_passes_shells_and_spares_workers),
+        ("mpi_gets_the_signal", under_a_gangs_launcher_the_ranks_get_the_signal_and_mpi_does_not),
         ("workers_are_signalled_at_once", the_signal_passes_shells_and_spares_workers),
     ]);
 }

@@ -1,5 +1,7 @@
 //! Classifies a process by its command line: shell, launcher, log filter, bystander or program.
 
+use muster_model::mutant;
+
 /// Shells pass no signal on to their commands.
 const SHELLS: [&str; 11] =
     ["sh", "ash", "bash", "dash", "ksh", "mksh", "zsh", "fish", "csh", "tcsh", "busybox"];
@@ -26,6 +28,20 @@ const SPOILERS: [&str; 7] = [
     "deepspeed.launcher.runner",
     "ds",
 ];
+/// MPI's launchers and their daemons. Open MPI kills its ranks a second after the signal.
+const MPI: [&str; 9] = [
+    "hydra_bstrap_proxy",
+    "hydra_pmi_proxy",
+    "mpiexec",
+    "mpirun",
+    "orted",
+    "orterun",
+    "prte",
+    "prted",
+    "prterun",
+];
+/// The words within which `muster launcher` appears. The loader of a pod's copy takes three before it.
+const OWN_WORDS: usize = 5;
 /// Other programs that only start others.
 const LAUNCHERS: [&str; 8] = ["conda", "make", "mamba", "micromamba", "pixi", "sudo", "time", "xargs"];
 /// Programs that pass a log on if they read a pipe, as in `python train.py | tee train.log`.
@@ -79,7 +95,9 @@ pub(super) enum Input {
 impl Role {
     pub(super) fn of(words: &[&str], input: Input) -> Role {
         let name = program_name(words);
-        if SHELLS.contains(&name) && input == Input::FedPipe {
+        if is_gang_launcher(words) {
+            Role::Shell
+        } else if SHELLS.contains(&name) && input == Input::FedPipe {
             // This is the loop in `python train.py | while read line`. It becomes a shell when the program has ended.
             Role::Filter
         } else if SHELLS.contains(&name) {
@@ -100,6 +118,34 @@ impl Role {
             Role::Program
         }
     }
+}
+
+/// Returns the roles of all processes of a pod, from the words and the input of each.
+///
+/// Under `muster run --launcher`, each pod of the gang is stopped by itself. Its ranks then get the signal from there, and
+/// MPI's own processes must stay to carry their last messages. Tasks that `srun` has started belong to no pod, so they
+/// still depend on `mpirun` for the signal.
+pub(super) fn of_all(processes: &[(Vec<&str>, Input)]) -> Vec<Role> {
+    let has_launcher = processes.iter().any(|(words, _)| is_gang_launcher(words));
+    let has_srun = processes.iter().any(|(words, _)| program_name(words) == "srun");
+    let spares_mpi = has_launcher && !has_srun && !mutant!(mpi_gets_the_signal);
+    let roles = processes.iter().map(|(words, input)| match spares_mpi && is_mpi(words) {
+        true => Role::Spoiler,
+        false => Role::of(words, *input),
+    });
+    roles.collect()
+}
+
+/// Whether this is `muster launcher`, which outlasts the signal and passes it to nobody.
+fn is_gang_launcher(words: &[&str]) -> bool {
+    let mut pairs = words[..words.len().min(OWN_WORDS)].windows(2);
+    pairs.any(|pair| pair[0].ends_with("/muster") && pair[1] == "launcher")
+}
+
+/// Debian appends the implementation to these names, as in `mpirun.openmpi`.
+fn is_mpi(words: &[&str]) -> bool {
+    let name = program_name(words);
+    MPI.contains(&name) || name.split_once('.').is_some_and(|(stem, _)| MPI.contains(&stem))
 }
 
 /// Returns the name of the executable, or that of the script or module if the executable is Python.

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use nix::sys::signal::Signal;
 
 use super::order::{OUTSIDE, Process};
-use super::roles::{Input, Role, program_name};
+use super::roles::{self, Input, program_name};
 use crate::processes::all_processes;
 
 /// The words of a command line that can tell its role.
@@ -32,11 +32,14 @@ pub(super) fn read(root: i32) -> Vec<Process> {
     }
     let fed_pipes: BTreeSet<PathBuf> =
         live.iter().flat_map(|(pid, _)| [pipe(*pid, 1), pipe(*pid, 2)]).flatten().collect();
-    let processes = live.into_iter().map(|(pid, stat)| Process {
+    let lines: Vec<(String, Input)> =
+        live.iter().map(|(pid, _)| (command_line(*pid), input_of(*pid, &fed_pipes))).collect();
+    let described: Vec<_> = lines.iter().map(|(line, input)| (words(line), *input)).collect();
+    let processes = live.into_iter().zip(roles::of_all(&described)).map(|((pid, stat), role)| Process {
         pid,
         parent: stat.parent,
         start_ticks: stat.start_ticks,
-        role: role_of(pid, &fed_pipes),
+        role,
         handles_sigterm: handles_sigterm(pid),
     });
     processes.collect()
@@ -47,13 +50,12 @@ pub(super) fn name_of(pid: i32) -> String {
     program_name(&words(&command_line(pid))).escape_debug().take(NAME_CHARS_MAX).collect()
 }
 
-fn role_of(pid: i32, fed_pipes: &BTreeSet<PathBuf>) -> Role {
-    let input = match pipe(pid, 0) {
+fn input_of(pid: i32, fed_pipes: &BTreeSet<PathBuf>) -> Input {
+    match pipe(pid, 0) {
         Some(pipe) if fed_pipes.contains(&pipe) => Input::FedPipe,
         Some(_) => Input::OtherPipe,
         None => Input::File,
-    };
-    Role::of(&words(&command_line(pid)), input)
+    }
 }
 
 fn command_line(pid: i32) -> String {

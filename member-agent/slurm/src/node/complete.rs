@@ -98,7 +98,7 @@ impl Setting<'_> {
         }
     }
 
-    /// Completes the `PATH` of a pod with hub access, if that comes from the node or from the image.
+    /// Completes the `PATH` of a pod that needs `muster`, if that comes from the node or from the image.
     fn put_muster_on_path(&self, container: &mut ContainerSpec, inherited: &BTreeMap<String, String>) {
         let Some(folder) = container.env.get(variable::BIN).cloned() else { return };
         if self.task.images.contains_key(&container.name) {
