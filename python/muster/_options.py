@@ -88,6 +88,7 @@ class RunOptions(PodOptions, total=False):
     replace: bool
     args: bool
     nodes: int | str | None
+    launcher: bool
     array: int | None
     sweep: Mapping[str, Iterable[object]] | Sequence[str] | None
     parallelism: int | None
@@ -97,7 +98,7 @@ KEYWORDS = frozenset(RunOptions.__annotations__)
 DURATIONS = frozenset(
     ["time", "deadline", "checkpoint_every", "fence_after", "checkpoint_settle", "grace", "hang_timeout"]
 )
-SWITCHES = frozenset(["require_image", "no_cache", "hub_access", "replace", "args"])
+SWITCHES = frozenset(["require_image", "no_cache", "hub_access", "replace", "args", "launcher"])
 OTHER_FLAGS = {
     "detach": "run() always returns at once",
     "output": "call Job.outputs(folder) after Job.wait()",

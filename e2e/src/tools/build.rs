@@ -76,13 +76,14 @@ mod tests {
 
     use super::*;
 
-    const ALL: [Tool; 36] = [
+    const ALL: [Tool; 37] = [
         Tool::ModelClients,
         Tool::Serving,
         Tool::SmolLm,
         Tool::Vllm,
         Tool::Workbench,
         Tool::Training,
+        Tool::Launchers,
         Tool::Sdks,
         Tool::Generator,
         Tool::Stern,

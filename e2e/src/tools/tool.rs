@@ -66,6 +66,8 @@ pub enum Tool {
     SeaweedFs,
     /// Python with a CPU build of PyTorch, Transformers and Lightning, in an environment like Ray's.
     Training,
+    /// The Python of an environment with MPICH. Those with Open MPI, Intel MPI and Ray lie beside it.
+    Launchers,
     /// Such an environment with uv, rsync, TensorBoard, MLflow and JupyterLab.
     Workbench,
     /// Such an environment with `llama-server`, OpenAI's client and KServe's SDK.
@@ -116,6 +118,7 @@ impl Tool {
             Tool::Helm => "helm",
             Tool::SeaweedFs => "seaweedfs",
             Tool::Training => "training",
+            Tool::Launchers => "launchers",
             Tool::Workbench => "workbench",
             Tool::Serving => "serving",
             Tool::ModelClients => "model-clients",

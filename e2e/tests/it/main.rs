@@ -39,6 +39,7 @@ mod journey;
 mod kube;
 mod kubectl;
 mod language_models;
+mod launchers;
 mod leader_worker_sets;
 mod leftovers;
 mod lines;

@@ -1,9 +1,11 @@
 //! `muster doctor`: shows what an agent would read on this machine or a cluster, and runs one small job there.
 
+mod network;
+
 use std::path::PathBuf;
 
 use anyhow::Context;
-use clap::Args;
+use clap::{ArgGroup, Args, value_parser};
 use muster_backend_kubernetes::Access;
 use muster_backend_process::{ImageSettings, ShimCommand};
 use muster_member_agent::doctor::{Containers, Finding, examine_cluster, examine_machine};
@@ -14,24 +16,35 @@ use crate::exit::{Exit, Failure};
 use crate::verbs::print::grid::grid;
 use crate::verbs::print::output::DataFormat;
 use crate::verbs::print::screen::{self, harmless};
+use crate::verbs::requests::hub::HubArgs;
 
 /// Arguments of `muster doctor`.
 #[derive(Args)]
+#[command(group = ArgGroup::new("remote").args(["kube", "nodes"]))]
 pub struct DoctorArgs {
     /// Examine a Kubernetes cluster instead of this machine; without a value, the current context or the cluster it runs in
     #[arg(long, value_name = "CONTEXT", num_args = 0..=1, default_missing_value = "")]
     kube: Option<String>,
-    /// Kubeconfig of the cluster [default: KUBECONFIG or ~/.kube/config]
-    #[arg(long, value_name = "FILE", requires = "kube")]
+    /// Run a gang of N pods through the hub instead, and report the network between them
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(2..=256))]
+    nodes: Option<u32>,
+    /// With --nodes: the member to examine [default: the only one with N Nodes]
+    #[arg(long, value_name = "NAME", requires = "nodes")]
+    member: Option<String>,
+    /// With --nodes: GPUs per pod [default: those of a whole Node]
+    #[arg(long, value_name = "N", requires = "nodes")]
+    gpus: Option<u32>,
+    /// Kubeconfig of the cluster, or with --nodes of the hub [default: KUBECONFIG or ~/.kube/config]
+    #[arg(long, value_name = "FILE", requires = "remote")]
     kubeconfig: Option<PathBuf>,
-    /// Namespace of the cluster in which the job runs
-    #[arg(short, long, default_value = "default", requires = "kube")]
-    namespace: String,
-    /// Image of the job, which needs a shell; on this machine it also turns images on [default: debian:stable-slim]
+    /// Namespace in which the job runs [default: default, or with --nodes the context's]
+    #[arg(short, long, requires = "remote")]
+    namespace: Option<String>,
+    /// Image of the job, which needs a shell; on this machine it also turns images on [default: debian:stable-slim, or with --nodes that of `muster run`]
     #[arg(long)]
     image: Option<String>,
     /// Examine this machine with the images and limits of this entry of a members file
-    #[arg(long, value_name = "FILE", conflicts_with = "kube")]
+    #[arg(long, value_name = "FILE", conflicts_with = "remote")]
     members_entry: Option<PathBuf>,
     /// Output format
     #[arg(short, long, value_enum)]
@@ -55,6 +68,11 @@ pub async fn run(args: DoctorArgs) -> anyhow::Result<Exit> {
 }
 
 async fn examine(args: &DoctorArgs) -> anyhow::Result<Vec<Finding>> {
+    if let Some(nodes) = args.nodes {
+        let (member, image) = (args.member.as_deref(), args.image.as_deref());
+        let hub = HubArgs::at(args.kubeconfig.clone(), args.namespace.clone());
+        return Box::pin(network::Check { nodes, member, gpus: args.gpus, image, hub }.run()).await;
+    }
     let state = temporary_folder().context("a temporary folder")?;
     let image = args.image.as_deref().unwrap_or("debian:stable-slim");
     let Some(context) = &args.kube else {
@@ -75,7 +93,8 @@ async fn examine(args: &DoctorArgs) -> anyhow::Result<Vec<Finding>> {
         kubeconfig: args.kubeconfig.clone(),
         context: Some(context.clone()).filter(|it| !it.is_empty()),
     };
-    let examined = Box::pin(examine_cluster(state.path(), &access, &args.namespace, image)).await;
+    let namespace = args.namespace.as_deref().unwrap_or("default");
+    let examined = Box::pin(examine_cluster(state.path(), &access, namespace, image)).await;
     examined.map_err(|error| Failure::input(format!("--kube: {error:#}")).into())
 }
 

@@ -9,6 +9,7 @@ pub mod gpus;
 pub mod headings;
 mod keep;
 mod labels;
+mod launcher;
 pub mod limits;
 pub mod manifest;
 pub mod metrics;
@@ -23,6 +24,8 @@ pub mod sbatch;
 pub mod secrets;
 mod shell;
 mod submit;
+#[cfg(server)]
+pub mod trial;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -62,6 +65,7 @@ const EXAMPLES: &str = "\
 Examples:
   muster run --gpus A100:8 --image train:1 --workdir . --output results -- python train.py
   muster run --nodes 2 --gpus 8 --image train:1 --workdir . -- torchrun train.py
+  muster run --nodes 2 --gpus 8 --launcher --image train:1 --workdir . -- deepspeed train.py
   muster run --spot --workdir . --checkpoint-dir out -- python train.py
   muster run --array 200 -- sh -c 'echo shard $JOB_COMPLETION_INDEX'
   muster run --sweep lr=0.1,0.01 --sweep seed=1..5 -- sh -c 'echo $lr $seed'
@@ -119,7 +123,7 @@ pub async fn run(mut args: RunArgs) -> anyhow::Result<Exit> {
     if let Some(warning) = args.job.local_file_warning(Path::new(".")) {
         warn(&format!("muster: warning: {}", harmless(&warning)));
     }
-    if let Some(warning) = args.job.placeholder_warning() {
+    for warning in args.job.placeholder_warning().into_iter().chain(args.job.launcher_warning()) {
         warn(&format!("muster: warning: {warning}"));
     }
     if args.dry_run {

@@ -47,6 +47,9 @@ impl WritePacks for Nowhere {
 /// Fails if the object depends on its files, and the hub would ignore them.
 pub async fn check_hub(api: &Api, object: &Value) -> Result<(), Failure> {
     let annotations = annotations_pointer(object).and_then(|pointer| object.pointer(pointer));
+    if muster_pod::Template::new(&object["spec"]["template"]).has_launcher() {
+        return files::require_feature(api, "launchers", "launchers").await;
+    }
     if annotations.is_some_and(|annotations| annotations[annotation::VOLUMES].is_string()) {
         return files::require_feature(api, "volumes", "named volumes").await;
     }

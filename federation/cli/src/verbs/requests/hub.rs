@@ -24,6 +24,11 @@ pub struct HubArgs {
 }
 
 impl HubArgs {
+    /// Names a hub for a command that declares these flags itself.
+    pub fn at(kubeconfig: Option<PathBuf>, namespace: Option<String>) -> HubArgs {
+        HubArgs { kubeconfig, context: None, namespace }
+    }
+
     /// The hub's API, with the namespace that the flags name.
     pub fn api(&self) -> Result<Api, Failure> {
         Api::new(&self.target()?)

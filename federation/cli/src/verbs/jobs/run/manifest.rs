@@ -42,6 +42,9 @@ pub struct JobArgs {
     /// Run a gang of N pods, with the variables of torchrun; 4..8 takes as many as fit at each start
     #[arg(long, value_name = "N", conflicts_with = "many", value_parser = gang::parse_sizes, help_heading = PODS)]
     pub(super) nodes: Option<GangSizes>,
+    /// With --nodes: run COMMAND in the first pod only, where mpirun and deepspeed find the others
+    #[arg(long, requires = "nodes", conflicts_with = "args", help_heading = PODS)]
+    pub(super) launcher: bool,
     /// Run N independent pods, with JOB_COMPLETION_INDEX from 0 to N-1
     #[arg(long, value_name = "N", value_parser = array_size, help_heading = PODS)]
     pub(super) array: Option<u32>,
@@ -156,6 +159,7 @@ impl JobArgs {
             attach: Vec::new(),
             after: AfterArgs::default(),
             nodes: None,
+            launcher: false,
             array: None,
             sweep: Vec::new(),
             parallelism: None,
@@ -171,7 +175,8 @@ impl JobArgs {
 
     /// Refuses flags that no hub would accept.
     pub fn check(&self) -> Result<(), Failure> {
-        self.launcher()?;
+        self.sweep_prefix()?;
+        self.check_launcher()?;
         let mut seen = BTreeSet::new();
         for name in
             self.pod.env.iter().map(|(name, _)| name.clone()).chain(self.sweep.iter().map(Axis::variable))
@@ -207,6 +212,9 @@ impl JobArgs {
         self.pod.describe_image(&mut spec["template"], self.uses_entrypoint());
         self.pod.options.place.select_architecture(&mut spec["template"]["spec"]);
         surroundings::complete(&mut spec["template"]);
+        if self.launcher {
+            spec["template"]["metadata"]["annotations"][annotation::LAUNCHER] = json!("true");
+        }
         if let Some(time) = self.pod.options.time {
             spec["template"]["spec"]["activeDeadlineSeconds"] = json!(time.as_secs());
         }
@@ -280,7 +288,7 @@ impl JobArgs {
         ))
     }
 
-    pub(super) fn launcher(&self) -> Result<Vec<String>, Failure> {
+    pub(super) fn sweep_prefix(&self) -> Result<Vec<String>, Failure> {
         sweep::launcher(&self.sweep, self.fillable_words()).map_err(Failure::usage)
     }
 
@@ -380,8 +388,8 @@ impl JobArgs {
     }
 
     fn container(&self) -> Result<Value, Failure> {
-        let launcher = self.launcher()?;
-        let command: Vec<_> = launcher.iter().chain(&self.command).map(|word| literal(word)).collect();
+        let prefix = self.sweep_prefix()?;
+        let command: Vec<_> = prefix.iter().chain(&self.command).map(|word| literal(word)).collect();
         let image = self.pod.image.as_deref().unwrap_or(DEFAULT_IMAGE);
         let mut container = json!({"name": CONTAINER, "image": image, "resources": self.resources()});
         if !command.is_empty() {

@@ -75,10 +75,10 @@ fn remove_limits(job: &mut Value) {
     let waits = [annotation::AFTER, annotation::AFTER_ANY, annotation::AFTER_FAILED, annotation::RESUME_FROM];
     remove(annotations(job), &waits);
     annotations(job)[annotation::HANG_TIMEOUT] = json!("off");
-    // Slurm's options describe all nodes of the job, and the signal is meant for its program.
+    // Slurm's options describe all nodes of the job, and the signal and the launcher are meant for its program.
     remove(
         tree::pod_annotations(job),
-        &[annotation::SLURM_OPTIONS, annotation::SLURM_TASKS, annotation::SIGNAL],
+        &[annotation::SLURM_OPTIONS, annotation::SLURM_TASKS, annotation::SIGNAL, annotation::LAUNCHER],
     );
     tree::set_placement(job, "deadline", &Value::Null);
 }

@@ -62,6 +62,7 @@ fn fields(flag: &str) -> &'static [Field] {
         "checkpoint_settle" => &[Annotation(annotation::CHECKPOINT_SETTLE)],
         "resume_from" => &[Annotation(annotation::RESUME_FROM)],
         "grace" => &[Pod("terminationGracePeriodSeconds")],
+        "launcher" => &[PodAnnotation(annotation::LAUNCHER)],
         "signal" => &[PodAnnotation(annotation::SIGNAL)],
         "queue" => &[Label("kueue.x-k8s.io/queue-name")],
         "priority" => &[Label("kueue.x-k8s.io/priority-class")],

@@ -165,7 +165,7 @@ fn change_command(
         if let Some(warning) = flags.placeholder_warning() {
             warn(&format!("muster: warning: {warning}"));
         }
-        words.splice(..0, flags.launcher()?.iter().map(|word| json!(literal(word))));
+        words.splice(..0, flags.sweep_prefix()?.iter().map(|word| json!(literal(word))));
         remove(program(job), &["command", "args"]);
         program(job)[if flags.args { "args" } else { "command" }] = json!(words);
     }
