@@ -1,5 +1,6 @@
 #!/bin/bash
 # Sets up one machine of a burst member, on Debian or Ubuntu. GPU machines need NVIDIA's driver and container toolkit.
+# ../servers runs the same steps on a user's own hosts, so no step may change what other programs of a machine use.
 #
 #   boot        installs muster, the helper image and Kubernetes, and starts or joins the cluster
 #   watch       keeps the helper image and the routes to the other machines' pods, and removes the Nodes of interrupted machines
@@ -17,6 +18,7 @@ DEVICE_PLUGIN=nvcr.io/nvidia/k8s-device-plugin:v0.17.4
 PODS=100.96.0.0/16
 PODS_AND_OVERLAY=100.96.0.0/15
 SERVICES=100.64.0.0/20
+TEN_YEARS=87660h
 # Seconds for which the kubelet of a machine with a spot notice is silent before its Node is deleted.
 DEAD_AFTER=120
 # The agent rewrites this file whenever the hub answers. The control machine copies it into this annotation of its Node.
@@ -24,9 +26,16 @@ CONTACT_FILE=/run/muster-contact
 CONTACT_KEY=muster.sh/hub-contact
 # Each namespace that runs jobs here takes one of these folders as its cache.
 CACHES=(/var/lib/muster-caches/cache-{1..128})
+# The devices of the pod network, and the comment of its firewall rules.
+BRIDGE=muster0
+OVERLAY=muster-vxlan
+RULE_MARK=muster-machine
+# Own hosts set FOLDER, and ADDRESS for their private network.
+ETC=${FOLDER:-/etc/muster}
+BIN=${FOLDER:-/usr/local}/bin
 
-export KUBECONFIG=/etc/kubernetes/admin.conf PATH=/usr/local/bin:$PATH
-[ "$ROLE" = control ] || KUBECONFIG=/etc/muster/nodes.conf
+export KUBECONFIG=/etc/kubernetes/admin.conf PATH=$BIN:$PATH
+[ "$ROLE" = control ] || KUBECONFIG=$ETC/nodes.conf
 
 # console.sh looks for these prefixes. Not every image copies a boot script's output to the console.
 say() {
@@ -80,30 +89,16 @@ download() {
 
 # service NAME COMMAND [SETTING...]
 service() {
-    printf '%s\n' '[Unit]' 'After=network-online.target' '[Service]' "ExecStart=$2" Restart=always RestartSec=5 "${@:3}" \
+    printf '%s\n' '[Unit]' {Wants,After}=network-online.target '[Service]' "ExecStart=$2" Restart=always RestartSec=5 "${@:3}" \
         '[Install]' WantedBy=multi-user.target >"/etc/systemd/system/$1.service"
     systemctl enable --now "$1"
 }
 
 # A new machine runs its own updates, and `apt-get update` does not wait for their lock. It also fails for a broken
-# source that has none of these packages, so only the installation decides.
+# source that has none of these packages, so only the installation decides. Ubuntu's needrestart would restart other services.
 install_packages() {
     apt-get update || true
-    DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=60 install -y "$@"
-}
-
-install_programs() {
-    local missing=() program url
-    command -v containerd >/dev/null || missing+=(containerd)
-    command -v iptables >/dev/null || missing+=(iptables)
-    [ -x /usr/lib/cni/bridge ] || missing+=(containernetworking-plugins)
-    ((${#missing[@]} == 0)) || retry install_packages "${missing[@]}"
-    for program in kubeadm kubelet kubectl; do
-        url=$KUBERNETES_URL/$KUBERNETES/bin/linux/$(dpkg --print-architecture)/$program
-        retry get_public "$url.sha256" sha256
-        download "$url" "$(cat sha256)" "$program"
-        install "$program" /usr/local/bin
-    done
+    DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get -o DPkg::Lock::Timeout=60 install -y --no-remove "$@"
 }
 
 find_driver() {
@@ -114,74 +109,53 @@ list_gpus() {
     or_say "NVIDIA's driver does not work; set the variable image to one with a driver for this GPU" nvidia-smi -L
 }
 
-# CUDA images set NVIDIA_VISIBLE_DEVICES=all. The runtime must ignore it, and take the device plugin's mounts instead.
-hide_unrequested_gpus() {
-    nvidia-ctk config --in-place --set accept-nvidia-visible-devices-envvar-when-unprivileged=false \
-        --set accept-nvidia-visible-devices-as-volume-mounts=true
-}
-
-start_runtime() {
-    local runtime=runc
-    [ "$ROLE" = control ] || runtime=nvidia-container-runtime
-    runtime=$(command -v $runtime) || fail "the image has no container runtime for this machine; use one with NVIDIA's toolkit"
-    [ "$ROLE" = control ] || hide_unrequested_gpus
-    put /etc/containerd/config.toml <<END
-version = 2
-[plugins."io.containerd.grpc.v1.cri"]
-sandbox_image = "registry.k8s.io/pause:3.10.1"
-[plugins."io.containerd.grpc.v1.cri".cni]
-bin_dir = "/usr/lib/cni"
-conf_dir = "/etc/cni/net.d"
-[plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
-runtime_type = "io.containerd.runc.v2"
-[plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options]
-BinaryName = "$runtime"
-SystemdCgroup = true
-END
-    systemctl restart containerd
-    allow_forwarding
-    # Without this folder, the kubelet logs an error every second.
-    mkdir -p /etc/kubernetes/manifests
-    # shellcheck disable=SC2016
-    service kubelet '/usr/local/bin/kubelet --config=/var/lib/kubelet/config.yaml $KUBELET_KUBEADM_ARGS \
-        --bootstrap-kubeconfig=/etc/kubernetes/bootstrap-kubelet.conf --kubeconfig=/etc/kubernetes/kubelet.conf' \
-        EnvironmentFile=-/var/lib/kubelet/kubeadm-flags.env
-}
-
 allow_forwarding() {
     modprobe -qa overlay br_netfilter vxlan || true
     sysctl -q net.ipv4.ip_forward=1 net.bridge.bridge-nf-call-iptables=1
 }
 
+# Only the control machine of a burst member has no GPUs.
+runs_jobs() {
+    [[ $LABELS = *nvidia.com/gpu.product=* ]]
+}
+
 registration() {
-    echo "{name: '$NODE', kubeletExtraArgs: [{name: node-labels, value: '$LABELS'}]}"
+    local flags="{name: node-labels, value: '$LABELS'}, {name: node-ip, value: '${ADDRESS:-}'}" taints=''
+    ! runs_jobs || taints=', taints: []'
+    echo "{name: '$NODE', criSocket: 'unix://$CONTAINERD_ADDRESS', kubeletExtraArgs: [$flags]$taints}"
 }
 
 # Google Cloud presses the power button 30 s before it takes a machine, and the kubelet delays the shutdown for that long.
 # With unattended-upgrades installed, it would get no delay at all if it asked for more. A preemption notice comes before
 # the button, and does not lengthen the shutdown.
 start_cluster() {
-    put /etc/muster/kubeadm.yaml <<END
+    put "$ETC/kubeadm.yaml" <<END
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: InitConfiguration
 bootstrapTokens: [{token: '$NODE_TOKEN', ttl: 1h}]
+localAPIEndpoint: {advertiseAddress: '${ADDRESS:-}'}
 nodeRegistration: $(registration)
 ---
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: ClusterConfiguration
 kubernetesVersion: $KUBERNETES
 networking: {podSubnet: $PODS, serviceSubnet: $SERVICES}
+certificateValidityPeriod: $TEN_YEARS
+caCertificateValidityPeriod: $TEN_YEARS
+controllerManager: {extraArgs: [{name: cluster-signing-duration, value: $TEN_YEARS}]}
 ---
 apiVersion: kubeproxy.config.k8s.io/v1alpha1
 kind: KubeProxyConfiguration
-conntrack: {maxPerCore: 0}
+conntrack: {maxPerCore: 0, tcpEstablishedTimeout: 0s, tcpCloseWaitTimeout: 0s}
+iptables: {localhostNodePorts: false}
 ---
 apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
+failSwapOn: false
 shutdownGracePeriod: 30s
 shutdownGracePeriodCriticalPods: 3s
 END
-    kubeadm init --config /etc/muster/kubeadm.yaml --skip-token-print
+    kubeadm init --config "$ETC/kubeadm.yaml" --skip-token-print
     create_node_account
     create_cache_volumes
     start_device_plugin
@@ -217,8 +191,9 @@ END
     done | kubectl create -f - >/dev/null
 }
 
-# The kubelet applies no fsGroup to a hostPath, and jobs run as any user.
+# The kubelet applies no fsGroup to a hostPath, and jobs run as any user. The parent folder keeps the machine's users out.
 create_cache_folders() {
+    install -d -m 700 "${CACHES[0]%/*}"
     install -d -m 777 "${CACHES[@]}"
 }
 
@@ -246,20 +221,20 @@ END
 
 join_cluster() {
     # The token authenticates the cluster, whose authority does not exist yet when this script is rendered.
-    put /etc/muster/kubeadm.yaml <<END
+    put "$ETC/kubeadm.yaml" <<END
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: JoinConfiguration
 discovery: {bootstrapToken: {apiServerEndpoint: '$CONTROL:6443', token: '$NODE_TOKEN', unsafeSkipCAVerification: true}}
 nodeRegistration: $(registration)
-timeouts: {discovery: 30m}
+timeouts: {discovery: ${DISCOVERY_TIMEOUT:-30m}}
 END
-    kubeadm join --config /etc/muster/kubeadm.yaml
+    kubeadm join --config "$ETC/kubeadm.yaml"
     use_token "$NODE_TOKEN"
     retry use_node_account
 }
 
 watch_notices() {
-    local command="/usr/local/bin/muster agent notices --cloud $CLOUD --node $NODE"
+    local command="$BIN/muster agent notices --cloud $CLOUD --node $NODE"
     ((NOTICE_SECONDS == 0)) || command+=" --notice-period ${NOTICE_SECONDS}s"
     service muster-notices "$command" "Environment=KUBECONFIG=$KUBECONFIG"
 }
@@ -301,16 +276,20 @@ start_agent() {
     done
     # A Node has GPUs only after its pod network is up, so every machine has fetched the account's token.
     kubectl -n kube-system delete secret "bootstrap-token-${NODE_TOKEN%.*}" --ignore-not-found
-    put /etc/muster/agent.env <<<"MUSTER_JOIN_TOKEN=$JOIN_TOKEN"
-    service muster-agent "/usr/local/bin/muster agent --name $MEMBER --join $JOIN_URL --ca-pin $CA_PIN --join-patience 5m \
-        --hub ${addresses//\//} --members-entry /etc/muster/entry.json --kubeconfig $KUBECONFIG --state /var/lib/muster-agent $contact" \
-        EnvironmentFile=/etc/muster/agent.env
+    run_agent "--hub ${addresses//\//} $contact"
+}
+
+# run_agent FLAGS
+run_agent() {
+    put "$ETC/agent.env" <<<"MUSTER_JOIN_TOKEN=$JOIN_TOKEN"
+    service muster-agent "$BIN/muster agent --name $MEMBER --join $JOIN_URL --ca-pin $CA_PIN --join-patience 5m \
+        --members-entry $ETC/entry.json --kubeconfig $KUBECONFIG --state /var/lib/muster-agent $1" "EnvironmentFile=$ETC/agent.env"
 }
 
 write_entry() {
     local address
     address=$(kubectl get node "$NODE" -o jsonpath='{.status.addresses[?(@.type=="InternalIP")].address}')
-    put /etc/muster/entry.json <<<"${ENTRY/CONTROL_ADDRESS/${address%% *}}"
+    put "$ETC/entry.json" <<<"${ENTRY/CONTROL_ADDRESS/${address%% *}}"
 }
 
 wait_for_join() {
@@ -318,42 +297,73 @@ wait_for_join() {
     retry has_joined
 }
 
+# has_joined [FILE]: checks for a file that the agent writes when the hub has answered.
 has_joined() {
-    [ ! -e /var/lib/muster-agent/identity.json ] || return 0
+    [ ! -e "${1:-/var/lib/muster-agent/identity.json}" ] || return 0
     say "the agent has not joined: $(journalctl -q -o cat -n 2 _SYSTEMD_UNIT=muster-agent.service | uniq | tr '\n' ' ')"
     return 1
 }
 
 # rule TABLE CHAIN RULE...: puts the rule first unless it exists.
 rule() {
-    iptables -w -t "$1" -C "${@:2}" 2>/dev/null || iptables -w -t "$1" -I "${@:2}"
+    local words=("${@:2}" -m comment --comment "$RULE_MARK")
+    iptables -w -t "$1" -C "${words[@]}" 2>/dev/null || iptables -w -t "$1" -I "${words[@]}"
 }
 
+private_device() {
+    if [ -n "${ADDRESS:-}" ]; then
+        ip -4 -o address show to "$ADDRESS" | awk 'NR == 1 {print $2}'
+    else
+        ip -4 route show default | sed -En '1s/.* dev ([^ ]+).*/\1/p'
+    fi
+}
+
+# systemd would derive the hardware address from the machine's id, which cloned machines share.
 start_overlay() {
+    local hardware
     allow_forwarding
-    local device
-    read -r device < <(ip -4 route show default | sed -E 's/.* dev ([^ ]+).*/\1/')
-    [ -e /sys/class/net/pods ] || ip link add pods up type vxlan id 1 dstport 4789 dev "$device"
-    # Images with Docker drop forwarded packets.
-    iptables -w -P FORWARD ACCEPT
+    hardware=02$(sha256sum <<<"$NODE" | cut -c1-10 | sed 's/../:&/g')
+    [ -e /sys/class/net/$OVERLAY ] ||
+        ip link add $OVERLAY address "$hardware" up type vxlan id 1 dstport 4789 dev "$(private_device)" ${ADDRESS:+local "$ADDRESS"}
+}
+
+# Docker and ufw drop forwarded packets, and a reload of the firewall may delete these rules.
+keep_rules() {
+    rule filter INPUT -i muster+ -s $PODS_AND_OVERLAY -j ACCEPT
+    rule filter FORWARD -i muster+ -s $PODS_AND_OVERLAY -j ACCEPT
+    rule filter FORWARD -d $PODS -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT
     rule nat POSTROUTING -s $PODS ! -d $PODS_AND_OVERLAY -j MASQUERADE
     # The metadata service would give this script, with its tokens, to any pod. Google Cloud serves DNS at the same address.
-    rule mangle FORWARD -d 169.254.169.254 -p tcp ! --dport 53 -j DROP
+    rule mangle FORWARD -s $PODS -d 169.254.169.254 -p tcp ! --dport 53 -j DROP
+    # VXLAN has no authentication, and listens on public addresses too.
+    rule mangle INPUT ! -i "$(private_device)" -p udp --dport 4789 -j DROP
+    [ -z "${ADDRESS:-}" ] || rule mangle INPUT ! -d "$ADDRESS" -p udp --dport 4789 -j DROP
+}
+
+keep_routes() {
+    local all name address range
+    all=$(nodes '{.metadata.name} {.status.addresses[?(@.type=="InternalIP")].address} {.spec.podCIDR}')
+    while read -r name address range; do
+        [ -z "$range" ] || route "$name" "$address" "$range"
+    done <<<"$all"
+    for address in $(bridge fdb show dev $OVERLAY | awk '$1 == "00:00:00:00:00:00" {print $3}'); do
+        [[ $all = *" $address "* ]] || bridge fdb delete 00:00:00:00:00:00 dev $OVERLAY dst "$address"
+    done
 }
 
 # route NODE ADDRESS POD_RANGE
 route() {
     local overlay=100.97.0.$(($(cut -d. -f3 <<<"$3") + 1))
     if [ "$1" != "$NODE" ]; then
-        bridge fdb append 00:00:00:00:00:00 dev pods dst "$2"
-        ip route replace "$3" via "$overlay" dev pods onlink
+        bridge fdb append 00:00:00:00:00:00 dev $OVERLAY dst "$2"
+        ip route replace "$3" via "$overlay" dev $OVERLAY onlink
         return
     fi
-    ip address replace "$overlay/24" dev pods
-    [ -e /etc/cni/net.d/10-pods.conflist ] || put /etc/cni/net.d/10-pods.conflist <<END
-{"cniVersion": "0.4.0", "name": "pods", "plugins": [{
-  "type": "bridge", "isDefaultGateway": true, "hairpinMode": true, "mtu": $(cat /sys/class/net/pods/mtu),
-  "ipam": {"type": "host-local", "subnet": "$3"}}]}
+    ip address replace "$overlay/24" dev $OVERLAY
+    [ -e "$ETC/cni/10-pods.conflist" ] || put "$ETC/cni/10-pods.conflist" <<END
+{"cniVersion": "0.4.0", "name": "muster-pods", "plugins": [{
+  "type": "bridge", "bridge": "$BRIDGE", "isDefaultGateway": true, "hairpinMode": true, "mtu": $(cat /sys/class/net/$OVERLAY/mtu),
+  "ipam": {"type": "host-local", "subnet": "$3", "dataDir": "$RUNTIME_STATE/addresses"}}]}
 END
 }
 
@@ -433,8 +443,8 @@ boot_worker() {
 start_watch() {
     create_cache_folders
     make_helper_image
-    retry keep_helper_image
-    service muster-machine "$0 watch"
+    retry import_helper_image
+    service muster-machine "${SCRIPT:-$0} watch"
 }
 
 # The steps keep their temporary files in the current folder.
@@ -455,10 +465,8 @@ boot)
 watch)
     start_overlay
     while true; do
-        nodes '{.metadata.name} {.status.addresses[?(@.type=="InternalIP")].address} {.spec.podCIDR}' |
-            while read -r name address range; do
-                [ -z "$range" ] || route "$name" "$address" "$range"
-            done
+        keep_rules
+        keep_routes
         [ "$ROLE" != control ] || remove_interrupted
         keep_helper_image || true
         sleep 10
