@@ -77,7 +77,7 @@ pub static STAGES: [Stage; 33] = [
     stage("workbench",  &["pages", "add-ons"],    0, 25, "kube --no-add-ons --clusters 1 -- nextest --profile workbench"),
     stage("production", &["workbench"],           0, 15, "kube --no-add-ons -- nextest --profile production"),
     stage("features",   &["production"],          0, 15, "kube --no-add-ons --clusters 1 -- nextest --profile features"),
-    stage("boot",       &["features"],            0, 25, "terraform/test/run boot"),
+    stage("boot",       &["features"],            0, 50, "terraform/test/run boot servers"),
     stage("bench",       &["e2e", "kube-1"],       0,  2, "bench all --smoke"),
     stage("scripts",    &[BUILD],                15,  5, "xtask scripts"),
     stage("console",    &[],                      5,  5, "federation/hub/console/run check"),

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use muster_api::plan::{self, ClusterPlan, JobPlan, PriceLine, Rejection};
 use muster_core::State;
 use muster_kubeapi::kinds::duration_text;
-use muster_model::{Document, DurationMs, Key, PartitionPolicy, TimeMs, annotation};
-use muster_placement::{ClusterReport, DeadlineOutlook, PlacementReport, Quote, Terms};
+use muster_model::{Capability, Cluster, Document, DurationMs, Key, PartitionPolicy, TimeMs, annotation};
+use muster_placement::{ClusterReport, DeadlineOutlook, PlacementReport, Quote, Rejected, Terms, Verdict};
 
 use crate::queues;
 use crate::why::progress;
@@ -35,7 +35,8 @@ pub(crate) fn smallest_fix(state: &State, report: &PlacementReport, job: &Docume
     let terms = terms(report, job);
     let elsewhere: Vec<_> = report.reasons().filter(|(_, reason)| reason.wanted_places().is_some()).collect();
     if elsewhere.is_empty() || elsewhere.len() < report.clusters.len() {
-        return report.smallest_fix_in(terms);
+        let fix = report.smallest_fix_in(terms)?;
+        return Some(format!("{fix}{}", joining_machines(state, report).unwrap_or_default()));
     }
     let members =
         elsewhere.iter().filter_map(|(member, _)| state.get(&Key::cluster(member.as_str()))?.cluster());
@@ -47,6 +48,26 @@ pub(crate) fn smallest_fix(state: &State, report: &PlacementReport, job: &Docume
         elsewhere[0].1.fix_in(terms),
         Vec::from_iter(regions).join(", ")
     ))
+}
+
+/// Suggests one cluster of several machines, if the job has more pods or GPUs than each of them holds.
+fn joining_machines(state: &State, report: &PlacementReport) -> Option<&'static str> {
+    let is_too_large = |reason: &Rejected| match reason {
+        Rejected::GangTooLarge { .. } => true,
+        Rejected::NodeTooSmall { request, largest, .. } => request.gpu_milli > largest.gpu_milli,
+        _ => false,
+    };
+    let too_small = report.reasons().filter(|(_, reason)| is_too_large(reason));
+    let members = too_small.filter_map(|(name, _)| state.get(&Key::cluster(name.as_str()))?.cluster());
+    let machines = members.filter(|member| is_one_machine(member)).count();
+    (report.verdict == Verdict::Never && machines > 1).then_some(
+        "; or make one cluster of several machines, with `muster cluster join NAME --ssh HOST... --as-cluster`",
+    )
+}
+
+fn is_one_machine(member: &Cluster) -> bool {
+    let may_grow = member.has(Capability::SeveralNodes) || member.has(Capability::OwnQueue);
+    member.has(Capability::Programs) && !may_grow && member.status.nodes.free.len() == 1
 }
 
 fn terms(report: &PlacementReport, job: &Document) -> Terms {

@@ -2,6 +2,7 @@
 
 mod host;
 mod remove;
+pub(crate) mod servers;
 #[cfg(server)]
 pub(crate) mod site;
 

@@ -2,7 +2,7 @@
 //! cluster.
 
 use std::io::IsTerminal;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
@@ -11,6 +11,7 @@ use muster_api::routes;
 use muster_model::variable;
 use serde_json::{Value, json};
 
+use super::cluster::servers::join::{Servers, ServersArgs};
 use super::cluster::site::{Site, SiteArgs};
 use super::join_token::{check_reach, pin};
 use crate::agent::read_entry;
@@ -39,7 +40,7 @@ const IMAGE: &str = "image: muster\n";
 /// Arguments of `muster cluster join`.
 #[derive(Args)]
 pub struct JoinArgs {
-    /// Name of the new member, or with --ssh of the site
+    /// Name of the new member, or with --ssh alone of the site
     #[arg(value_name = "NAME")]
     name: String,
     /// Print manifests for `kubectl apply -f -` on the joining cluster; IMAGE needs `muster` on its PATH
@@ -47,6 +48,8 @@ pub struct JoinArgs {
     kubernetes: Option<String>,
     #[command(flatten)]
     site: SiteArgs,
+    #[command(flatten)]
+    servers: ServersArgs,
     /// Run jobs in their images on the joining machines
     #[arg(long, conflicts_with = "kubernetes")]
     images: bool,
@@ -78,6 +81,12 @@ pub struct JoinArgs {
 
 /// Creates a join token and prints the command, manifests or Helm values that use it.
 pub async fn run(args: JoinArgs) -> anyhow::Result<Exit> {
+    if args.servers.as_cluster {
+        let entry = args.members_entry.as_deref().map(|file| cluster_entry(file, &args.name)).transpose()?;
+        let servers =
+            Servers { api: args.hub.api()?, name: &args.name, site: &args.site, args: &args.servers, entry };
+        return Box::pin(servers.join()).await;
+    }
     if !args.site.ssh.is_empty() {
         let entry = args.members_entry.as_deref().map(read_entry).transpose()?;
         let site = Site {
@@ -90,12 +99,7 @@ pub async fn run(args: JoinArgs) -> anyhow::Result<Exit> {
         return Box::pin(site.join()).await;
     }
     let entry = match (&args.members_entry, &args.kubernetes) {
-        (Some(file), _) => {
-            let entry = read_entry(file)?;
-            fits(&entry, &args.name)
-                .map_err(|reason| Failure::input(format!("--members-entry {}: {reason}", file.display())))?;
-            Some(entry)
-        }
+        (Some(file), _) => Some(cluster_entry(file, &args.name)?),
         (None, Some(image)) => Some(MemberEntry::in_cluster(&args.name, image)),
         (None, None) => None,
     };
@@ -120,6 +124,13 @@ pub async fn run(args: JoinArgs) -> anyhow::Result<Exit> {
         );
     }
     Ok(Exit::Done)
+}
+
+fn cluster_entry(file: &Path, name: &str) -> Result<MemberEntry, Failure> {
+    let entry = read_entry(file)?;
+    fits(&entry, name)
+        .map_err(|reason| Failure::input(format!("--members-entry {}: {reason}", file.display())))?;
+    Ok(entry)
 }
 
 /// Checks that an entry is valid for an in-cluster agent.

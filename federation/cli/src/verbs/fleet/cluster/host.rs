@@ -7,14 +7,16 @@ use clap::Args;
 use indicatif::ProgressBar;
 use muster_model::annotation;
 use serde_json::{Value, json};
-use tokio::io::{AsyncRead, AsyncWriteExt};
-use tokio::process::Command;
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWriteExt, BufReader};
+use tokio::process::{ChildStderr, Command};
 
 use crate::exit::Failure;
 #[cfg(server)]
 use crate::installation::{Order, Outcome};
 use crate::verbs::follow::ssh::quoted;
 use crate::verbs::print::screen::ANSWER;
+
+pub const HOSTS_AT_A_TIME: usize = 8;
 
 /// The exit code of `ssh` for its own failures.
 const NO_CONNECTION: i32 = 255;
@@ -83,7 +85,11 @@ impl Host {
             .ok_or_else(|| Failure::negative("it does not answer; its account must have a shell"))
     }
 
-    async fn run(&self, command: &[&str], mut input: impl AsyncRead + Unpin) -> Result<String, Failure> {
+    async fn run(&self, command: &[&str], input: impl AsyncRead + Unpin) -> Result<String, Failure> {
+        self.run_telling(command, input, |_| {}).await
+    }
+
+    fn ssh(&self, command: &[&str]) -> Command {
         let mut ssh = Command::new("ssh");
         ssh.args(self.ssh.ssh_config.iter().flat_map(|file| [Path::new("-F"), file]));
         // The questions of several hosts would get mixed up, and a terminal would damage the executable.
@@ -99,9 +105,20 @@ impl Host {
         ]);
         ssh.arg(&self.destination).arg(command.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" "));
         ssh.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+        ssh
+    }
+
+    /// Runs a command, and returns its output. `tell` gets each line of its standard error at once.
+    pub async fn run_telling(
+        &self,
+        command: &[&str],
+        mut input: impl AsyncRead + Unpin,
+        tell: impl Fn(&str),
+    ) -> Result<String, Failure> {
         let failed =
             |error: std::io::Error| Failure::negative(format!("ssh: {error}; install OpenSSH's client"));
-        let mut child = ssh.spawn().map_err(failed)?;
+        let mut child = self.ssh(command).spawn().map_err(failed)?;
+        let errors = last_line(child.stderr.take(), tell);
         let pipe = child.stdin.take();
         let send = async {
             let Some(mut pipe) = pipe else { return };
@@ -109,14 +126,13 @@ impl Host {
             let _broken = tokio::io::copy(&mut input, &mut pipe).await;
             let _broken = pipe.shutdown().await;
         };
-        let ((), output) = tokio::join!(send, child.wait_with_output());
+        let ((), reason, output) = tokio::join!(send, errors, child.wait_with_output());
         let output = output.map_err(failed)?;
         if output.status.success() {
             return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
         }
-        let errors = String::from_utf8_lossy(&output.stderr);
-        let reason = errors.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("the command failed");
-        let reason = reason.trim().trim_start_matches("muster: ").trim_end_matches('.');
+        let reason = reason.as_deref().unwrap_or("the command failed");
+        let reason = reason.trim_start_matches("muster: ").trim_end_matches('.');
         Err(Failure::negative(match output.status.code() {
             Some(NO_CONNECTION) => {
                 format!("{reason}; `ssh {} true` must work without a question", self.destination)
@@ -146,7 +162,7 @@ impl Installed {
         bar.set_length(bytes);
         let file = tokio_util::io::InspectReader::new(file, |part| bar.inc(part.len() as u64));
         let command = ["sh", "-c", RECEIVE, "sh", &self.folder.to_string_lossy(), &bytes.to_string()];
-        let copied = self.host.run(&command, tokio::io::BufReader::with_capacity(1 << 20, file)).await;
+        let copied = self.host.run(&command, BufReader::with_capacity(1 << 20, file)).await;
         copied.map(drop).map_err(|failure| failure.about("the executable"))
     }
 
@@ -166,5 +182,45 @@ impl Installed {
 
     fn executable(&self) -> String {
         self.folder.join("muster").display().to_string()
+    }
+}
+
+/// Joins the site's name and the host's first label, or its whole address.
+pub fn member_name(site: &str, destination: &str) -> String {
+    let host = destination.trim_start_matches("ssh://").rsplit('@').next().unwrap_or_default();
+    let is_address = host.starts_with(|c: char| c.is_ascii_digit());
+    let short = if is_address { host } else { host.split('.').next().unwrap_or_default() };
+    let label: String =
+        short.chars().map(|c| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' }).collect();
+    format!("{site}-{}", label.trim_matches('-'))
+}
+
+/// Passes on each line that is not empty, and returns the last one.
+async fn last_line(errors: Option<ChildStderr>, tell: impl Fn(&str)) -> Option<String> {
+    let mut lines = BufReader::new(errors?).split(b'\n');
+    let mut last = None;
+    while let Ok(Some(line)) = lines.next_segment().await {
+        let line = String::from_utf8_lossy(&line).trim().to_owned();
+        if !line.is_empty() {
+            tell(&line);
+            last = Some(line);
+        }
+    }
+    last
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn members_are_named_after_their_hosts() {
+        for (host, member) in [
+            ("ops@GPU1.lab.example", "lab-gpu1"),
+            ("ssh://root@10.0.0.7:2222", "lab-10-0-0-7-2222"),
+            ("a_b", "lab-a-b"),
+        ] {
+            assert_eq!(member_name("lab", host), member);
+        }
     }
 }

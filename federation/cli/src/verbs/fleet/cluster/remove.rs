@@ -8,10 +8,11 @@ use muster_api::common::Empty;
 use muster_api::members::DrainRequest;
 use muster_api::routes;
 use muster_api::url::escape;
-use muster_model::label;
+use muster_model::{annotation, label};
 use serde_json::Value;
 
 use super::host::{Installed, SshArgs};
+use super::servers::remove::Removal;
 use super::{CLUSTERS, LostArgs, is_ready, known, say};
 use crate::client::Api;
 use crate::exit::{Exit, Failure};
@@ -27,6 +28,9 @@ const CLEAN_UP_AGAIN: Duration = Duration::from_secs(2);
 
 #[derive(Args)]
 pub(super) struct RemoveArgs {
+    /// Remove only these hosts of a member that --as-cluster has made, or what a failed join has left on them
+    #[arg(long = "ssh", value_name = "HOST", num_args = 1..)]
+    hosts: Vec<String>,
     /// Remove it even if it cannot be cleaned up; its data then stays there
     #[arg(long)]
     force: bool,
@@ -42,13 +46,25 @@ pub(super) struct RemoveArgs {
 pub(super) async fn run(args: &RemoveArgs) -> anyhow::Result<Exit> {
     let LostArgs { name, yes, hub } = &args.member;
     let api = hub.api()?;
-    let clusters = find(&api, name).await?;
+    let removal =
+        Removal { api: &api, member: name, ssh: &args.ssh, force: args.force, timeout: args.timeout };
+    if args.hosts.is_empty() || removal.is_whole_member(&args.hosts).await? {
+        Box::pin(remove_members(&removal, args)).await?;
+    } else {
+        Box::pin(removal.remove_some(&args.hosts, *yes)).await?;
+    }
+    Ok(Exit::Done)
+}
+
+async fn remove_members(removal: &Removal<'_>, args: &RemoveArgs) -> anyhow::Result<()> {
+    let api = removal.api;
+    let clusters = find(api, removal.member).await?;
     let names: Vec<&str> =
         clusters.iter().map(|cluster| cluster["metadata"]["name"].as_str().unwrap_or_default()).collect();
     for (name, cluster) in names.iter().zip(&clusters) {
-        check_pools(&api, name, args.force).await?;
+        check_pools(api, name, args.force).await?;
         if !is_ready(cluster) {
-            check_without_contact(&api, name, args.force).await?;
+            check_without_contact(api, name, args.force).await?;
         }
         if !args.force
             && let Some(Installed { host, .. }) = Installed::of(cluster, &args.ssh)
@@ -58,8 +74,12 @@ pub(super) async fn run(args: &RemoveArgs) -> anyhow::Result<Exit> {
                 .map_err(|it| it.about(name).advised("or add --force to leave its agent there"))?;
         }
     }
-    let effects = "Its jobs move elsewhere. Its caches and the logs of its pods are deleted.";
-    ask::sure(&format!("Remove {}? {effects}", names.join(", ")), *yes)?;
+    let hosts = removal.check_all(&clusters[0]).await?;
+    let mut effects = "Its jobs move elsewhere. Its caches and the logs of its pods are deleted.".to_owned();
+    if !hosts.is_empty() {
+        effects += &format!(" Kubernetes is deleted from {}, with all that it stores.", hosts.join(", "));
+    }
+    ask::sure(&format!("Remove {}? {effects}", names.join(", ")), args.member.yes)?;
 
     // All are drained first, so that no job moves to a machine that is next.
     for name in &names {
@@ -67,9 +87,12 @@ pub(super) async fn run(args: &RemoveArgs) -> anyhow::Result<Exit> {
         say(name, "is being drained")?;
     }
     for (name, cluster) in names.iter().zip(&clusters) {
-        remove_drained(&api, name, cluster, args).await?;
+        remove_drained(api, name, cluster, args).await?;
     }
-    Ok(Exit::Done)
+    if !hosts.is_empty() {
+        removal.remove_all(&hosts).await?;
+    }
+    Ok(())
 }
 
 /// Returns the member of this name, or else the machines of that site.
@@ -105,6 +128,10 @@ async fn remove_drained(api: &Api, name: &str, cluster: &Value, args: &RemoveArg
 
     api.call(&routes::REVOKE_MEMBER).name(name).body(&Empty {}).ask().await?;
     api.request(Method::DELETE, &format!("{CLUSTERS}/{}", escape(name)), None).await?.json()?;
+    // The leftovers of such a member go with its hosts.
+    if cluster["metadata"]["annotations"][annotation::SSH_HOSTS].is_string() {
+        return Ok(say(name, "removed, and its certificate revoked")?);
+    }
     if let Some(installed) = Installed::of(cluster, &args.ssh) {
         match installed.uninstall().await {
             Ok(()) => return Ok(say(name, "removed, and its agent uninstalled")?),

@@ -14,7 +14,7 @@ use muster_api::routes;
 use muster_model::label;
 use serde_json::Value;
 
-use super::host::{Host, Installed, SshArgs};
+use super::host::{HOSTS_AT_A_TIME, Host, Installed, SshArgs, member_name};
 use super::{CLUSTERS, is_ready};
 use crate::client::Api;
 use crate::exit::{Exit, Failure};
@@ -23,8 +23,6 @@ use crate::up::MemberEntry;
 use crate::verbs::fleet::join_token::{check_reach, pin};
 use crate::verbs::print::grid::grid;
 use crate::verbs::print::screen::{self, harmless};
-
-const HOSTS_AT_A_TIME: usize = 8;
 
 /// The flags of `muster cluster join` for several machines.
 #[derive(Args)]
@@ -39,7 +37,7 @@ pub struct SiteArgs {
     #[arg(long, value_name = "FILE", requires = "ssh")]
     executable: Option<PathBuf>,
     #[command(flatten)]
-    connection: SshArgs,
+    pub(super) connection: SshArgs,
 }
 
 /// One run of the command.
@@ -58,12 +56,19 @@ struct Done {
     outcome: Outcome,
 }
 
+impl SiteArgs {
+    /// Returns the build of `muster` that the hosts get.
+    pub(super) fn executable(&self) -> anyhow::Result<PathBuf> {
+        let own = || std::env::current_exe().context("this executable's own path");
+        self.executable.clone().map_or_else(own, Ok)
+    }
+}
+
 impl Site<'_> {
     /// Works on all hosts, whatever happens to some of them.
     pub async fn join(&self) -> anyhow::Result<Exit> {
         let entries = self.entries()?;
-        let own = || std::env::current_exe().context("this executable's own path");
-        let executable = self.args.executable.clone().map_or_else(own, Ok)?;
+        let executable = self.args.executable()?;
         let architecture = architecture_of(&executable)?;
         let bars = MultiProgress::new();
         let mut jobs = Vec::new();
@@ -221,18 +226,8 @@ impl Site<'_> {
     }
 }
 
-/// Joins the site's name and the host's first label, or its whole address.
-fn member_name(site: &str, destination: &str) -> String {
-    let host = destination.trim_start_matches("ssh://").rsplit('@').next().unwrap_or_default();
-    let is_address = host.starts_with(|c: char| c.is_ascii_digit());
-    let short = if is_address { host } else { host.split('.').next().unwrap_or_default() };
-    let label: String =
-        short.chars().map(|c| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' }).collect();
-    format!("{site}-{}", label.trim_matches('-'))
-}
-
 /// Reads the processor from an ELF header, as `uname -m` names it.
-fn architecture_of(executable: &Path) -> Result<&'static str, Failure> {
+pub(super) fn architecture_of(executable: &Path) -> Result<&'static str, Failure> {
     let mut header = [0; 20];
     let wrong = |reason: String| Failure::input(format!("--executable {}: {reason}", executable.display()));
     let read = std::fs::File::open(executable).and_then(|mut file| file.read_exact(&mut header));
@@ -241,21 +236,5 @@ fn architecture_of(executable: &Path) -> Result<&'static str, Failure> {
         [0x7f, b'E', b'L', b'F', .., 0x3e, 0] => Ok("x86_64"),
         [0x7f, b'E', b'L', b'F', .., 0xb7, 0] => Ok("aarch64"),
         _ => Err(wrong("it is no build of muster for Linux".to_owned())),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn members_are_named_after_their_hosts() {
-        for (host, member) in [
-            ("ops@GPU1.lab.example", "lab-gpu1"),
-            ("ssh://root@10.0.0.7:2222", "lab-10-0-0-7-2222"),
-            ("a_b", "lab-a-b"),
-        ] {
-            assert_eq!(member_name("lab", host), member);
-        }
     }
 }
