@@ -9,13 +9,13 @@ a_late_worker_is_awaited 3
 # The pods of one machine keep their own GPUs, and DeepSpeed is told which those are.
 mkdir fake
 printf '#!/bin/sh\necho "$@"\n' | install /dev/stdin fake/deepspeed
-prints 'GPUs 2,3.*--include=127.0.0.1:0,1@127.0.0.2:2,3 --hostfile=\S+ train.py' \
-    launch 'ssh 127.0.0.2 "echo GPUs \$CUDA_VISIBLE_DEVICES"; deepspeed train.py' --setup "export PATH=$PWD/fake:\$PATH"
+prints 'GPUs 2,3.*--include=127.0.0.1:0,1@127.1.0.1:2,3 --hostfile=\S+ train.py' \
+    launch 'ssh 127.1.0.1 "echo GPUs \$CUDA_VISIBLE_DEVICES"; deepspeed train.py' --setup "export PATH=$PWD/fake:\$PATH"
 
 prints 'runs mpirun by itself.*add --launcher' muster run --dry-run --nodes 2 -- mpirun ./train
 refuses 'remove --launcher' muster run --nodes 2 --launcher -- torchrun train.py
 
-prints 'Pod 1 +ok +127.0.0.2 on lo.*TCP 0 to 1 +ok +[0-9.]+ Gbit/s.*gangs use TCP' muster doctor --nodes 2 --member box --gpus 2
+prints 'Pod 1 +ok +127.1.0.1 on lo.*TCP 0 to 1 +ok +[0-9.]+ Gbit/s.*gangs use TCP' muster doctor --nodes 2 --member box --gpus 2
 refuses '"typo" has no Nodes' muster doctor --nodes 2 --member typo
 
 start_machine other

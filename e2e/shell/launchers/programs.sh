@@ -11,4 +11,6 @@ for mpi in openmpi4 openmpi5 mpich impi; do
         muster run --nodes 2 --gpus 2 --launcher --workdir . -- sh -c 'EXTRA="passed on" mpirun python train.py'
     a_stop_lets_all_ranks_save $mpi
 done
+prints 'rank 1 of 2' with_program mpi_sum launchers-environments/openmpi5 \
+    muster run --nodes 2 --gpus 2 --launcher --workdir . -- mpirun --map-by ppr:1:node:PE=1 python train.py
 deepspeed_starts_one_world

@@ -3,10 +3,11 @@
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-use anyhow::Context;
+use anyhow::{Context, bail, ensure};
 use muster_model::variable;
 
 use crate::gang::{Gang, HOSTS, Host};
+use crate::pod;
 
 const NUMBERED_HOSTS: &str = "hosts.numbered";
 /// The flags of `uv run` whose value may be the package `deepspeed`.
@@ -18,14 +19,15 @@ pub(crate) fn run(gang: &Gang, words: &[String]) -> anyhow::Result<u8> {
         eprintln!("deepspeed: command not found");
         return Ok(127);
     };
-    Err(Command::new(real).args(flags(gang)?).args(words).exec()).context("cannot run deepspeed")
+    Err(Command::new(real).args(arguments(gang, words)?).exec()).context("cannot run deepspeed")
 }
 
 /// Adds the flags to `uv run deepspeed`. uv puts its own environment first in `PATH`, where it would hide [`run`].
 pub(crate) fn behind_uv(gang: &Gang, words: &[String]) -> anyhow::Result<Vec<String>> {
     let mut words = words.to_vec();
     if let Some(position) = position_behind_uv(&words) {
-        words.splice(position + 1..position + 1, flags(gang)?);
+        let own = words.split_off(position + 1);
+        words.extend(arguments(gang, &own)?);
     }
     Ok(words)
 }
@@ -39,7 +41,13 @@ fn position_behind_uv(words: &[String]) -> Option<usize> {
     (2..words.len()).find(is_program).filter(|at| words[*at] == "deepspeed")
 }
 
-fn flags(gang: &Gang) -> std::io::Result<Vec<String>> {
+/// Returns the gang's flags, followed by the user's arguments.
+fn arguments(gang: &Gang, own: &[String]) -> anyhow::Result<Vec<String>> {
+    ensure!(
+        !pod::has_named_gpus(),
+        "DeepSpeed chooses GPUs by number, and this machine's have only UUIDs; start the script with torchrun, without --launcher"
+    );
+    let mut own = own.to_vec();
     let mut flags = vec![format!("--master_addr={}", gang.hosts[0].name)];
     flags.extend(std::env::var(variable::MASTER_PORT).map(|port| format!("--master_port={port}")));
     let mut file = HOSTS;
@@ -48,9 +56,38 @@ fn flags(gang: &Gang) -> std::io::Result<Vec<String>> {
         let last = |host: &Host| host.facts.gpus.iter().flatten().copied().max().unwrap_or(0);
         gang.write_hosts(file, |host| format!("{} slots={}", host.name, last(host) + 1))?;
         flags.push(format!("--include={chosen}"));
+        own = without_counts(&own, gang.hosts.len(), gang.slots)?;
     }
     flags.push(format!("--hostfile={}", gang.path(file).display()));
+    flags.extend(own);
     Ok(flags)
+}
+
+/// Removes DeepSpeed's counts of Nodes and GPUs, which it refuses beside `--include`. They must be those of the gang.
+fn without_counts(words: &[String], nodes: usize, gpus: u32) -> anyhow::Result<Vec<String>> {
+    let mut kept = Vec::new();
+    let mut words = words.iter().peekable();
+    // The words after the script are its own.
+    while let Some(word) = words.next_if(|word| !word.ends_with(".py")) {
+        let (flag, value) =
+            word.split_once('=').map_or((word.as_str(), None), |parts| (parts.0, Some(parts.1)));
+        let wanted = match flag {
+            "--num_nodes" => nodes.to_string(),
+            "--num_gpus" | "--num_accelerators" => gpus.to_string(),
+            _ => {
+                kept.push(word.clone());
+                continue;
+            }
+        };
+        let value = value.or_else(|| words.next().map(String::as_str)).unwrap_or_default();
+        if value != wanted {
+            bail!(
+                "deepspeed {flag} is {value}, but the job has {wanted}; remove the flag, and use --nodes and --gpus of `muster run`"
+            );
+        }
+    }
+    kept.extend(words.cloned());
+    Ok(kept)
 }
 
 /// Returns the value of `--include` if a pod's GPUs are not the first of its machine. DeepSpeed replaces
@@ -72,6 +109,19 @@ fn chosen_gpus(gang: &Gang) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_gangs_own_counts_are_removed() {
+        let rest = |line: &str| {
+            let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
+            without_counts(&words, 2, 4).map_or_else(|error| error.to_string(), |kept| kept.join(" "))
+        };
+        assert_eq!(
+            rest("--num_gpus 4 --force_multi --num_nodes=2 a.py --num_gpus 1"),
+            "--force_multi a.py --num_gpus 1"
+        );
+        assert!(rest("--num_gpus=2 a.py").contains("is 2, but the job has 4"));
+    }
 
     #[test]
     fn only_the_program_of_uv_gets_flags() {

@@ -21,6 +21,8 @@ const TRY_AGAIN: Duration = Duration::from_millis(250);
 const SAY_WAIT_AFTER: Duration = Duration::from_secs(20);
 /// The time after which a command that has reached no other pod gets a warning.
 const SAY_UNUSED_AFTER: Duration = Duration::from_secs(300);
+/// A pod that shares the first one's machine has this address plus its rank. Intel MPI takes all of 127.0.0.0/16 for its own host.
+const ALIASES: Ipv4Addr = Ipv4Addr::new(127, 1, 0, 0);
 
 /// The lasting connection to another pod.
 struct Held {
@@ -129,7 +131,7 @@ fn hold(peer: &Peer, key: &str, rank: usize) -> io::Result<Held> {
 
 /// Names each pod by its address, because launchers shorten host names, and pods resolve only the long ones.
 ///
-/// The pods of one machine get the addresses after 127.0.0.1. A launcher takes those for other hosts, and so starts their
+/// The further pods of one machine get other loopback addresses. A launcher takes those for other hosts, and so starts their
 /// processes through the remote shell, with the GPUs of their own pods.
 fn hosts(pod: &Pod, workers: &[Held]) -> io::Result<Vec<Host>> {
     let own = match workers.first() {
@@ -140,7 +142,7 @@ fn hosts(pod: &Pod, workers: &[Held]) -> io::Result<Vec<Host>> {
     for (rank, worker) in (1..).zip(workers) {
         let address = worker.stream.peer_addr()?;
         let name = match pod.peers[rank as usize].host.as_str() {
-            SHARED_MACHINE => Ipv4Addr::from_bits(Ipv4Addr::LOCALHOST.to_bits() + rank).to_string(),
+            SHARED_MACHINE => Ipv4Addr::from_bits(ALIASES.to_bits() + rank).to_string(),
             _ => address.ip().to_string(),
         };
         hosts.push(Host { name, route: Route::Worker(address), facts: worker.facts.clone() });

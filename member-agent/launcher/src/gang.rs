@@ -4,7 +4,7 @@
 //!  gang.json       the hosts and the key; only the job's user may read the folder
 //!  hosts*          the host files of each launcher
 //!  muster-rsh      the remote shell
-//!  bin/            ssh, pdsh and deepspeed; it comes first in PATH
+//!  bin/            ssh, pdsh, deepspeed and Intel's mpiexec; it comes first in PATH
 //!  used            exists once the remote shell has reached another pod
 //! ```
 
@@ -19,6 +19,7 @@ use aws_lc_rs::hmac;
 use muster_model::variable;
 use serde::{Deserialize, Serialize};
 
+use crate::intel_mpi;
 use crate::wire::Facts;
 
 const FILE: &str = "gang.json";
@@ -70,7 +71,12 @@ impl Gang {
         self.write_hosts(HYDRA_HOSTS, |host| format!("{}:{}", host.name, self.slots))?;
         self.write_program(&self.path(RSH), "rsh")?;
         fs::create_dir(self.path(BIN))?;
-        for verb in ["deepspeed", "pdsh", "ssh"] {
+        let mut verbs = vec!["deepspeed", "pdsh", "ssh"];
+        // Build tools locate MPI by its `mpiexec`, so no other one is hidden.
+        if self.hidden_program(intel_mpi::SIGN).is_some() {
+            verbs.extend(intel_mpi::PROGRAMS);
+        }
+        for verb in verbs {
             self.write_program(&self.path(BIN).join(verb), verb)?;
         }
         Ok(())
@@ -94,6 +100,13 @@ impl Gang {
     /// Whether the other hosts are nodes of a Slurm allocation, which launchers find by themselves.
     pub(crate) fn is_allocation(&self) -> bool {
         self.hosts.iter().any(|host| host.route == Route::Srun)
+    }
+
+    /// Whether several pods run on one machine, and so have one host name.
+    pub(crate) fn shares_a_machine(&self) -> bool {
+        self.hosts
+            .iter()
+            .any(|host| matches!(host.route, Route::Worker(address) if address.ip().is_loopback()))
     }
 
     /// Returns a number that stands for a variable with this value.

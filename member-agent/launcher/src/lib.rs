@@ -7,16 +7,18 @@
 //! ```
 //!
 //! `first_pod` waits for the others, writes the `gang` folder and runs the command with the `variables` of MPI. `worker`
-//! serves the other pods. `shell`, `pdsh` and `deepspeed` are the programs that the command finds, and `wire` is their
-//! protocol. `measure` is the job of `muster doctor --nodes`.
+//! serves the other pods. `shell`, `pdsh`, `deepspeed` and `intel_mpi` are the programs that the command finds, and `wire` is
+//! their protocol. `measure` is the job of `muster doctor --nodes`.
 //!
 //! All of it runs inside the user's pod with the user's rights, and knows neither the hub nor the agent.
 
 mod deepspeed;
 mod first_pod;
 mod gang;
+mod intel_mpi;
 mod interface;
 mod measure;
+mod own_settings;
 mod pdsh;
 mod pod;
 mod shell;
@@ -55,6 +57,9 @@ fn dispatch(args: &[String]) -> anyhow::Result<u8> {
         ("ssh", [folder, words @ ..]) => shell::ssh(&gang::Gang::read(folder)?, words),
         ("pdsh", [folder, words @ ..]) => pdsh::run(&gang::Gang::read(folder)?, words),
         ("deepspeed", [folder, words @ ..]) => deepspeed::run(&gang::Gang::read(folder)?, words),
+        (name, [folder, words @ ..]) if intel_mpi::PROGRAMS.contains(&name) => {
+            intel_mpi::run(&gang::Gang::read(folder)?, name, words)
+        }
         ("measure", []) => measure::run(),
         ("receive", []) => measure::receive(),
         _ => bail!("launcher {verb}: only the agent starts this command; use `muster run --launcher`"),

@@ -50,6 +50,9 @@ pub struct Network {
     pub mtu: Option<u32>,
     /// The RDMA devices that the pod has, such as `uverbs0`. EFA's are among them.
     pub devices: Vec<String>,
+    /// The RDMA devices of its Node, which the kernel lists also for pods that cannot open them.
+    #[serde(default)]
+    pub devices_of_node: Vec<String>,
     /// The memory that a process may lock; `None` if there is no limit.
     pub lockable_bytes: Option<u64>,
 }
@@ -151,12 +154,19 @@ impl Network {
         let mtu =
             interface.as_ref().and_then(|name| fs::read_to_string(format!("/sys/class/net/{name}/mtu")).ok());
         let mtu = mtu.and_then(|text| text.trim().parse().ok());
-        Network { address, interface, mtu, devices: devices(), lockable_bytes: lockable_bytes() }
+        Network {
+            address,
+            interface,
+            mtu,
+            devices: devices_in("/dev/infiniband"),
+            devices_of_node: devices_in("/sys/class/infiniband_verbs"),
+            lockable_bytes: lockable_bytes(),
+        }
     }
 }
 
-fn devices() -> Vec<String> {
-    let entries = fs::read_dir("/dev/infiniband").into_iter().flatten().flatten();
+fn devices_in(folder: &str) -> Vec<String> {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let mut names: Vec<String> =
         entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
     names.retain(|name| name.starts_with("uverbs"));

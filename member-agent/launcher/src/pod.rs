@@ -72,3 +72,9 @@ pub(crate) fn gpu_numbers() -> Option<Vec<u32>> {
     let listed = std::env::var("CUDA_VISIBLE_DEVICES").ok()?;
     listed.split(',').map(|number| number.parse().ok()).collect()
 }
+
+/// Whether this pod's GPUs are given by UUID, because their numbers on the machine are uncertain.
+pub(crate) fn has_named_gpus() -> bool {
+    std::env::var("CUDA_VISIBLE_DEVICES")
+        .is_ok_and(|listed| listed.contains("GPU-") || listed.contains("MIG-"))
+}

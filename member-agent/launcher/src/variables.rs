@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use muster_model::{mutant, variable};
 
 use crate::gang::{BIN, Gang, HOSTS, HYDRA_HOSTS, RSH};
+use crate::own_settings::OwnSettings;
 
 /// The variables that every shell sets for itself.
 const OF_EACH_SHELL: [&str; 4] = ["_", "OLDPWD", "PWD", "SHLVL"];
@@ -16,9 +17,14 @@ pub(crate) fn for_launchers(gang: &Gang, words: &[String]) -> BTreeMap<String, S
     let mut defaults =
         vec![("OMPI_ALLOW_RUN_AS_ROOT", "1".to_owned()), ("OMPI_ALLOW_RUN_AS_ROOT_CONFIRM", "1".to_owned())];
     if !gang.is_allocation() {
-        defaults.extend(open_mpi(&path(HOSTS), &path(RSH)));
+        let own = OwnSettings::find(gang, words);
+        defaults.extend(open_mpi(&path(HOSTS), &path(RSH), &own));
         defaults.extend(hydra(&path(HYDRA_HOSTS), &path(RSH), gang.slots));
-        defaults.extend(interface(gang, words));
+        defaults.extend(interface(gang, &own));
+    }
+    // Open MPI names its files of shared memory after the host, so the ranks of two pods would overwrite each other's.
+    if gang.shares_a_machine() {
+        defaults.push(("OMPI_MCA_btl", "self,tcp".to_owned()));
     }
     defaults.retain(|(name, _)| std::env::var_os(name).is_none());
     let search = std::env::var("PATH").unwrap_or_else(|_| "/usr/bin:/bin".to_owned());
@@ -45,44 +51,46 @@ pub(crate) fn own() -> impl Iterator<Item = (String, String)> {
 
 /// Version 5 reads the variables of its runtime, PRRTE. Only the first pod has the remote shell, so it starts all daemons
 /// itself. Binding would give each rank one core, which its data loaders share.
-fn open_mpi(hosts: &str, rsh: &str) -> Vec<(&'static str, String)> {
-    let settings = [
+fn open_mpi(hosts: &str, rsh: &str, own: &OwnSettings) -> Vec<(&'static str, String)> {
+    let mut settings = vec![
         (["OMPI_MCA_orte_default_hostfile", "PRTE_MCA_prte_default_hostfile"], hosts),
         (["OMPI_MCA_plm_rsh_agent", "PRTE_MCA_plm_ssh_agent"], rsh),
         (["OMPI_MCA_plm_rsh_no_tree_spawn", "PRTE_MCA_plm_ssh_no_tree_spawn"], "1"),
         (["OMPI_MCA_plm_rsh_num_concurrent", "PRTE_MCA_plm_ssh_num_concurrent"], "256"),
-        (["OMPI_MCA_hwloc_base_binding_policy", "PRTE_MCA_hwloc_default_binding_policy"], "none"),
     ];
+    if !own.counts_cores() {
+        settings
+            .push((["OMPI_MCA_hwloc_base_binding_policy", "PRTE_MCA_hwloc_default_binding_policy"], "none"));
+    }
     settings.into_iter().flat_map(|(names, value)| names.map(|name| (name, value.to_owned()))).collect()
 }
 
-/// Hydra, the launcher of MPICH and Intel MPI, would give every rank all variables of the first pod.
+/// Hydra is the launcher of MPICH and Intel MPI. MPICH's would give every rank all variables of the first pod.
 fn hydra(hosts: &str, rsh: &str, slots: u32) -> Vec<(&'static str, String)> {
     let settings = [
         (["HYDRA_HOST_FILE", "I_MPI_HYDRA_HOST_FILE"], hosts),
         (["HYDRA_LAUNCHER", "I_MPI_HYDRA_BOOTSTRAP"], "ssh"),
         (["HYDRA_LAUNCHER_EXEC", "I_MPI_HYDRA_BOOTSTRAP_EXEC"], rsh),
-        (["HYDRA_ENV", "I_MPI_HYDRA_ENV"], "none"),
     ];
     let shared = settings.into_iter().flat_map(|(names, value)| names.map(|name| (name, value.to_owned())));
-    shared
-        .chain([("I_MPI_HYDRA_BRANCH_COUNT", "0".to_owned()), ("I_MPI_PERHOST", slots.to_string())])
-        .collect()
+    let of_one = [
+        ("HYDRA_ENV", "none".to_owned()),
+        ("I_MPI_HYDRA_BRANCH_COUNT", "0".to_owned()),
+        ("I_MPI_PERHOST", slots.to_string()),
+    ];
+    shared.chain(of_one).collect()
 }
 
 /// Names the interface between the pods, if it has one name in all of them.
 ///
-/// Hydra would otherwise announce a host name that other pods cannot resolve. Open MPI would try every interface but
-/// loopback, also a bridge that has the same address on each machine. It refuses a list beside the user's exclusions,
-/// and never connects two hosts over loopback.
-fn interface(gang: &Gang, words: &[String]) -> Vec<(&'static str, String)> {
+/// Hydra would otherwise announce a host name that other pods cannot resolve. Open MPI would try every interface
+/// but loopback, also a bridge that has the same address on each machine. It never connects two hosts over loopback.
+fn interface(gang: &Gang, own: &OwnSettings) -> Vec<(&'static str, String)> {
     let first = &gang.hosts[0].facts;
     let is_common = |name: &String| gang.hosts.iter().all(|host| host.facts.interface.as_ref() == Some(name));
     let Some(name) = first.interface.clone().filter(is_common) else { return Vec::new() };
     let mut variables = vec!["HYDRA_IFACE", "I_MPI_HYDRA_IFACE"];
-    let mut given = own().map(|(name, _)| name).chain(words.iter().cloned());
-    let has_exclusions = given.any(|text| text.contains("if_exclude"));
-    if first.has_other_interfaces && name != "lo" && !has_exclusions {
+    if first.has_other_interfaces && name != "lo" && !own.excludes_interfaces() {
         variables.extend([
             "OMPI_MCA_btl_tcp_if_include",
             "OMPI_MCA_oob_tcp_if_include",
