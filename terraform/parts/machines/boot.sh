@@ -197,7 +197,8 @@ create_cache_folders() {
     install -d -m 777 "${CACHES[@]}"
 }
 
-# Only containers with SYS_ADMIN still get GPUs by NVIDIA_VISIBLE_DEVICES, and the plugin needs them all.
+# Only privileged containers still get GPUs by NVIDIA_VISIBLE_DEVICES, and the plugin needs them all. It must also name the
+# devices to the kubelet. systemd would not know of them otherwise, and would take them from running jobs at its next reload.
 start_device_plugin() {
     kubectl apply -f - <<END
 apiVersion: apps/v1
@@ -212,8 +213,8 @@ spec:
       containers:
       - name: plugin
         image: $DEVICE_PLUGIN
-        env: [{name: DEVICE_LIST_STRATEGY, value: volume-mounts}]
-        securityContext: {capabilities: {add: [SYS_ADMIN]}}
+        env: [{name: DEVICE_LIST_STRATEGY, value: volume-mounts}, {name: PASS_DEVICE_SPECS, value: "true"}]
+        securityContext: {privileged: true}
         volumeMounts: [{name: plugins, mountPath: /var/lib/kubelet/device-plugins}]
       volumes: [{name: plugins, hostPath: {path: /var/lib/kubelet/device-plugins}}]
 END

@@ -86,8 +86,10 @@ start_runtime() {
     fi
     configure_containerd "$runtime"
     allow_forwarding
+    # systemd knows a container's devices only by their links in /dev/char, which NVIDIA's driver does not make.
     service muster-containerd "$(command -v containerd) --config $ETC/containerd.toml" \
-        Type=notify Delegate=yes KillMode=process TasksMax=infinity LimitNOFILE=1048576 OOMScoreAdjust=-999
+        'ExecStartPre=-nvidia-ctk system create-dev-char-symlinks --create-all' \
+        Type=notify Delegate=yes KillMode=process TasksMax=infinity LimitNOFILE=1048576 LimitMEMLOCK=infinity OOMScoreAdjust=-999
     # Without this folder, the kubelet logs an error every second.
     mkdir -p /etc/kubernetes/manifests
     service kubelet "$BIN/kubelet --config=/var/lib/kubelet/config.yaml \$KUBELET_KUBEADM_ARGS \

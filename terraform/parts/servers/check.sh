@@ -186,6 +186,7 @@ check() {
     check_gpus
     check_runtime
     [ ! -e "$BIN/muster" ] || answer executable "$(digest "$BIN/muster")"
+    ! compgen -G '/dev/infiniband/uverbs*' >/dev/null || answer rdma yes
     answer packages "$(missing_packages | xargs)"
     answer architecture "$(uname -m)"
     answer time "$(date +%s)"

@@ -219,8 +219,9 @@ impl MemberEntry {
         if let Some(UidRange { first, last }) = self.uid_range {
             labels.insert(label::UID_RANGE.to_owned(), format!("{first}-{last}"));
         }
-        labels
-            .extend(self.gang_network.as_ref().map(|_| (label::GANG_NETWORK.to_owned(), "true".to_owned())));
+        if self.gang_network.is_some() {
+            labels.insert(label::GANG_NETWORK.to_owned(), "true".to_owned());
+        }
         if self.is_slurm_site() {
             labels.insert(label::SLURM.to_owned(), "true".to_owned());
         }

@@ -16,6 +16,7 @@ use crate::nodes::node::NodeView;
 
 /// The capability that lifts the limit on locked memory. RDMA locks each buffer that it sends from.
 const IPC_LOCK: &str = "IPC_LOCK";
+const GLOO_INTERFACE: &str = "GLOO_SOCKET_IFNAME";
 
 /// The field `gangNetwork` of a member's entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,7 +67,8 @@ impl GangNetwork {
             set_default(&mut pod.template["metadata"]["annotations"][name], json!(value));
         }
         if self.host_network {
-            warnings.extend(give_host_network(&mut pod.template["spec"], share));
+            let refusal = give_host_network(&mut pod.template["spec"], share);
+            warnings.extend(refusal.or_else(|| lacks_interface(pod)));
         }
         let program = TemplateMut(&mut pod.template).program();
         self.give_devices(program.ok_or_else(|| malformed("containers", "must not be empty"))?, granted);
@@ -138,6 +140,14 @@ fn give_host_network(spec: &mut Value, share: Share) -> Option<String> {
         spec["dnsPolicy"] = json!("ClusterFirstWithHostNet");
     }
     None
+}
+
+/// Gloo announces the address of the host's name, and Debian and Ubuntu give that name a loopback address.
+fn lacks_interface(pod: &PodSpec) -> Option<String> {
+    let is_named = pod.view().program().sets(GLOO_INTERFACE);
+    (!is_named).then(|| {
+        format!("PyTorch may not find its peers in the host's network; name their interface in gangNetwork.env.{GLOO_INTERFACE}")
+    })
 }
 
 /// Returns a Node's extended resources besides its GPUs, with their counts.

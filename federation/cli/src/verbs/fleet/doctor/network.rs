@@ -150,6 +150,9 @@ fn devices(pods: &[&Network], proposal: Option<&str>) -> Result<String, String> 
         Some(line) => {
             Err(format!("pod {rank} has none of the Nodes' devices; the member's entry needs `{line}`"))
         }
+        None if !pods[rank].devices_of_node.is_empty() => Err(format!(
+            "pod {rank} cannot open its Node's RDMA devices, so gangs use TCP; see \"Give gangs the fast network\" in the manual"
+        )),
         None if pods.iter().all(|pod| pod.devices.is_empty()) => {
             Ok("none is offered, so gangs use TCP".to_owned())
         }
@@ -190,6 +193,8 @@ mod tests {
         assert!(devices(&[&fast, &fast], Some("LINE")).is_ok());
         assert!(devices(&[&plain, &plain], Some("LINE")).unwrap_err().contains("needs `LINE`"));
         assert!(devices(&[&fast, &plain], None).unwrap_err().starts_with("pod 1 lacks"));
+        let shut_out = Network { devices_of_node: vec!["uverbs0".to_owned()], ..pod(&[], None) };
+        assert!(devices(&[&shut_out, &plain], None).unwrap_err().contains("cannot open its Node's"));
         assert!(devices(&[&fast, &limited], None).unwrap_err().contains("only 8.00 MiB"));
     }
 

@@ -47,7 +47,13 @@ Each new host gets:
 - data in /etc/kubernetes, /var/lib/kubelet, /var/lib/etcd, /var/lib/muster-* and /var/log/pods
 - two network devices, and firewall rules for 100.96.0.0/15, 100.64.0.0/20 and udp/4789
 - IP forwarding, filtering on bridges, overcommitted memory, a reboot after a kernel oops, and 30 s for pods at a shutdown
-The settings of Docker and of NVIDIA's toolkit stay as they are.
+The settings of Docker and of NVIDIA's toolkit stay as they are. systemd is reloaded, which can take the GPUs from running
+Docker containers.
+";
+/// NVIDIA's runtime gives a container the host's RDMA devices if it has this variable, so these hosts need no device plugin.
+const RDMA_ADVICE: &str = "\
+The hosts have RDMA devices. Gangs use them only if --members-entry has this line:
+  gangNetwork: {env: {NVIDIA_MOFED: enabled}}
 ";
 
 /// The flags of `muster cluster join` that make hosts one member.
@@ -174,6 +180,12 @@ impl Servers<'_> {
         screen::print(&grid(&["HOST", "NODE", "ADDRESS", "GPU", "CHANGE"], &rows))?;
         if checked.iter().any(Checked::is_new) {
             screen::print(CHANGES)?;
+        }
+        // Without the flag, an existing member keeps an entry that this command cannot see.
+        let lacks_network =
+            self.entry.as_ref().map_or(checked[0].is_new(), |entry| entry.gang_network.is_none());
+        if lacks_network && checked.iter().any(|host| host.has_rdma) {
+            screen::print(RDMA_ADVICE)?;
         }
         if !checked[0].is_new() {
             screen::print("The agent restarts. Running jobs continue.\n")?;

@@ -22,6 +22,7 @@ pub(super) struct Checked {
     pub kubernetes: String,
     /// The SHA-256 of the installed `muster`, if any.
     pub executable: String,
+    pub has_rdma: bool,
     missing_packages: String,
 }
 
@@ -99,6 +100,7 @@ async fn check(server: &Server, expected: &Expected<'_>) -> Result<Checked, Fail
         gpu: answers.one("gpu").to_owned(),
         kubernetes: answers.one("kubernetes").to_owned(),
         executable: answers.one("executable").to_owned(),
+        has_rdma: !answers.one("rdma").is_empty(),
         missing_packages: answers.one("packages").to_owned(),
     })
 }
