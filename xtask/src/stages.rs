@@ -95,8 +95,8 @@ pub static STAGES: [Stage; 33] = [
 const TOOLS: &str = "e2e/kube/build --cache kubectl-1.34 kubectl-1.32 helm moto python-client sdks kfp pytest generator stern k9s clients ec2-metadata-mock kubectl-kueue seaweedfs";
 /// Installs the parts of real clusters.
 const KUBERNETES: &str = "e2e/kube/build --cache kube-apiserver kube-controller-manager kube-scheduler kubelet etcd coredns dra-driver";
-/// Installs the controllers that tests compare with, Ray, PyTorch and the model servers.
-const ADD_ONS: &str = "e2e/kube/build --cache jobset trainer training-operator lws kuberay kueue kwok karpenter ray training workbench model-clients smollm vllm";
+/// Installs the controllers that tests compare with, Ray, PyTorch, MPI and the model servers.
+const ADD_ONS: &str = "e2e/kube/build --cache jobset trainer training-operator lws kuberay kueue kwok karpenter ray training workbench model-clients smollm vllm launchers";
 
 const fn stage(
     name: &'static str,

@@ -16,7 +16,8 @@ start() {
     echo $$ >pid
     SYSTEMD_NSPAWN_API_VFS_WRITABLE=network SYSTEMD_SECCOMP=0 exec systemd-nspawn --register=no --keep-unit --console=pipe \
         -D root -M "machine-$1" --capability=all --network-bridge=cloud --resolv-conf=off --link-journal=no --kill-signal=KILL \
-        --bind "$PWD/containerd:/var/lib/muster-containerd" --bind "$PWD/console:/dev/console" /sbin/power-on "$1"
+        --bind "$PWD/containerd:/var/lib/muster-containerd" --bind "$PWD/console:/dev/console" \
+        ${LAUNCHER_TOOLS:+--bind-ro "$LAUNCHER_TOOLS"} /sbin/power-on "$1"
 }
 
 case $1 in
