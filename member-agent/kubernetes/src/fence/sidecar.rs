@@ -244,10 +244,10 @@ impl Holder {
         };
         let socket = UdpSocket::bind(any)?;
         socket.set_nonblocking(true)?;
-        socket.connect(agent)?;
         let question = message::question(pod, key)?;
         let at = SystemClock.now();
-        socket.send(&question)?;
+        // The socket stays unconnected, because an agent on this Pod's Node answers from the address of the pods' bridge.
+        socket.send_to(&question, agent)?;
         Ok(Asked { socket, question, at })
     }
 
