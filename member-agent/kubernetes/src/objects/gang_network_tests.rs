@@ -35,22 +35,52 @@ fn check(mut pod: PodSpec, node: &NodeView, want: &Expect) {
 
 #[test]
 fn a_pod_on_a_whole_node_gets_everything() {
-    check(pod(2, 8), &node(EFA, 4), &expect![[""]]);
+    check(
+        pod(2, 8),
+        &node(EFA, 4),
+        &expect![[r#"
+        {"metadata":{"annotations":{"networks":"fast"}},"spec":{"containers":[{"env":[{"name":"FI_PROVIDER","value":"efa"}],"name":"main","resources":{"limits":{"vpc.amazonaws.com/efa":"4"}},"securityContext":{"capabilities":{"add":["IPC_LOCK"]}}}],"dnsPolicy":"ClusterFirstWithHostNet","hostNetwork":true}}
+        PyTorch may not find its peers in the host's network; name their interface in gangNetwork.env.GLOO_SOCKET_IFNAME"#]],
+    );
 }
 
 #[test]
 fn a_pod_on_part_of_a_node_gets_its_share_and_its_own_network() {
-    check(pod(2, 4), &node(EFA, 4), &expect![[""]]);
-    check(pod(2, 1), &node(EFA, 4), &expect![[""]]);
+    check(
+        pod(2, 4),
+        &node(EFA, 4),
+        &expect![[r#"
+        {"metadata":{"annotations":{"networks":"fast"}},"spec":{"containers":[{"env":[{"name":"FI_PROVIDER","value":"efa"}],"name":"main","resources":{"limits":{"vpc.amazonaws.com/efa":"2"}},"securityContext":{"capabilities":{"add":["IPC_LOCK"]}}}]}}
+        the pod stays out of the host's network, because it takes only 4 of its Node's 8 GPUs"#]],
+    );
+    check(
+        pod(2, 1),
+        &node(EFA, 4),
+        &expect![[r#"
+        {"spec":{"containers":[{"name":"main"}]}}
+        the pod gets no vpc.amazonaws.com/efa, so the gang may talk over TCP: its Node has 4 for 8 GPUs; give each pod more GPUs"#]],
+    );
     // Shared devices suffice for every pod.
-    check(pod(2, 1), &node(EFA, 63), &expect![[""]]);
+    check(
+        pod(2, 1),
+        &node(EFA, 63),
+        &expect![[r#"
+        {"metadata":{"annotations":{"networks":"fast"}},"spec":{"containers":[{"env":[{"name":"FI_PROVIDER","value":"efa"}],"name":"main","resources":{"limits":{"vpc.amazonaws.com/efa":"4"}},"securityContext":{"capabilities":{"add":["IPC_LOCK"]}}}]}}
+        the pod stays out of the host's network, because it takes only 1 of its Node's 8 GPUs"#]],
+    );
 }
 
 #[test]
 fn single_pods_and_nodes_without_the_device_get_nothing() {
-    check(pod(1, 8), &node(EFA, 4), &expect![[""]]);
-    check(pod(2, 0), &node(EFA, 4), &expect![[""]]);
-    check(pod(2, 8), &node("example.com/other", 4), &expect![[""]]);
+    check(pod(1, 8), &node(EFA, 4), &expect![[r#"{"spec":{"containers":[{"name":"main"}]}}"#]]);
+    check(pod(2, 0), &node(EFA, 4), &expect![[r#"{"spec":{"containers":[{"name":"main"}]}}"#]]);
+    check(
+        pod(2, 8),
+        &node("example.com/other", 4),
+        &expect![[r#"
+        {"spec":{"containers":[{"name":"main"}]}}
+        the pod's Node offers no vpc.amazonaws.com/efa, so the gang may talk over TCP"#]],
+    );
 }
 
 #[test]
@@ -60,7 +90,13 @@ fn the_templates_own_values_stay() {
         "env": [{"name": "FI_PROVIDER", "value": "tcp"}], "resources": {"limits": {EFA: 1}},
         "securityContext": {"capabilities": {"add": [IPC_LOCK]}},
     }]}});
-    check(own, &node(EFA, 4), &expect![[""]]);
+    check(
+        own,
+        &node(EFA, 4),
+        &expect![[r#"
+        {"metadata":{"annotations":{"networks":"own"}},"spec":{"containers":[{"env":[{"name":"FI_PROVIDER","value":"tcp"}],"resources":{"limits":{"vpc.amazonaws.com/efa":1}},"securityContext":{"capabilities":{"add":["IPC_LOCK"]}}}],"dnsPolicy":"None","hostNetwork":true}}
+        PyTorch may not find its peers in the host's network; name their interface in gangNetwork.env.GLOO_SOCKET_IFNAME"#]],
+    );
 }
 
 #[test]

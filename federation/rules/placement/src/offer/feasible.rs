@@ -12,10 +12,10 @@ use muster_model::{
 use super::cost::Quote;
 use super::deadline;
 use super::health::check_excluded_gpus;
-use super::network::drop_needless_spans;
-use super::node_subsets::{NodeSubset, Zones, one_value, subsets, taint_on_gpus};
+use super::node_subsets::{NodeSubset, one_value, subsets, taint_on_gpus};
 use super::storage::{has_volumes, runs_with_volumes, supports_files};
 use super::whole_nodes;
+use super::zones::Zones;
 use crate::known::member::Member;
 use crate::known::prices::Prices;
 use crate::known::view::View;
@@ -389,6 +389,16 @@ fn leaves_checkpoint_place_open(demand: &Demand) -> bool {
     let has_workdir = demand.spec.rules.files.as_ref().is_some_and(|files| files.workdir.is_some());
     let may_be_absolute = demand.spec.constraints.needs_kubernetes.is_some();
     !dir.depends_on_image && !has_workdir && !may_be_absolute
+}
+
+/// Keeps either the offers within one zone, if any could ever hold the gang, or those that span zones.
+fn drop_needless_spans(offers: &mut Vec<Offer>, could_hold: impl Fn(&Offer) -> bool) {
+    if offers.iter().all(|offer| offer.zones != Zones::Several) {
+        return;
+    }
+    let fits_one = offers.iter().any(|offer| offer.zones == Zones::One && could_hold(offer));
+    let needless = if fits_one { Zones::Several } else { Zones::One };
+    offers.retain(|offer| offer.zones != needless);
 }
 
 /// Whether each pod set's pod fits an empty Node: eight GPUs on eight Nodes are not one Node with eight.

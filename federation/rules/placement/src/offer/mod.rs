@@ -18,3 +18,4 @@ pub mod score;
 mod site_queue;
 mod storage;
 mod whole_nodes;
+pub mod zones;

@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use muster_model::node_keys::{ARCH, ARM64, HOSTNAME};
 use muster_model::{
-    Capability, ClusterStatus, NodeAffinity, NodeLabels, NodeShape, Nodes, Requirement, Selector, Taint,
-    label, mutant,
+    Capability, Cluster, ClusterStatus, JobSpec, NodeAffinity, NodeLabels, NodeShape, Nodes, Requirement,
+    Selector, Taint, label, mutant,
 };
 
 use super::affinity::{NodeSet, allowed, selected};
 use super::devices::{restricts, with_devices};
 use super::health::without_excluded;
-use super::network::by_zone;
+use super::zones::{self, Zones};
 use crate::known::member::Member;
 use crate::reason::rejected::Rejected;
 use crate::request::demand::{Demand, pods};
@@ -28,18 +28,6 @@ pub struct NodeSubset {
     /// Whether pods that prefer one topology domain may be spread over several.
     pub apart: bool,
     pub zones: Zones,
-}
-
-/// How a subset relates to the zones of its member.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Zones {
-    /// The member has one zone, or the job's pods do not care.
-    #[default]
-    Any,
-    /// It was cut down to one zone.
-    One,
-    /// It serves only a gang that no single zone could hold.
-    Several,
 }
 
 /// Returns the Node subsets of a member that a job may use.
@@ -61,6 +49,21 @@ pub fn subsets(demand: &Demand, member: &Member) -> Result<Vec<NodeSubset>, Reje
         return Err(Rejected::NodeLabels(Requirement::Same(Arc::clone(label))));
     }
     Ok(subsets)
+}
+
+/// Divides the Nodes that a gang may use by their zones.
+fn by_zone(spec: &JobSpec, cluster: &Cluster, whole: NodeSubset) -> Vec<NodeSubset> {
+    if !zones::keeps_to_a_zone(spec, &cluster.status.node_labels) {
+        return vec![whole];
+    }
+    let mut subsets = Vec::new();
+    for part in zones::nodes_by_zone(cluster).iter().filter_map(|zone| whole.within(zone)) {
+        subsets.push(NodeSubset { apart: whole.apart, zones: Zones::One, ..part });
+    }
+    if !zones::has_gang_network(cluster) {
+        subsets.push(NodeSubset { zones: Zones::Several, ..whole });
+    }
+    subsets
 }
 
 /// Returns the subsets of a member whose Nodes differ only in their names.

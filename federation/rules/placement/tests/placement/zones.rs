@@ -27,8 +27,25 @@ fn a_gang_waits_for_room_in_one_zone() {
 #[test]
 fn a_gang_that_no_zone_holds_spans_them_unless_its_network_cannot() {
     let empty = ZONES.replace("@8", "");
-    check(&format!("{empty}\n job j 4x8 gang"), &expect![[""]]);
-    check(&format!("{empty} {FAST}\n job j 4x8 gang"), &expect![[""]]);
+    check(
+        &format!("{empty}\n job j 4x8 gang"),
+        &expect![[r#"
+        Now default/j: can start now on a for $160.00; warning: no zone holds all pods, so they talk across zones
+          a $160.00 on A100
+            compute $160.00: ESTIMATE 32 x $5.00/h x 1h, a flat rate: no price for A100 in onprem/berlin
+    "#]],
+    );
+    check(
+        &format!("{empty} {FAST}\n job j 4x8 gang"),
+        &expect![[r#"
+        Never default/j: no cluster can ever take it as it is; a: 4 pods at a time with 32 GPU, 4 CPU, 4 GiB together do not fit its Nodes of any one topology.kubernetes.io/zone even when these are empty (24 GPU, 288 CPU, 1152 GiB)
+          a $160.00 on A100
+            compute $160.00: ESTIMATE 32 x $5.00/h x 1h, a flat rate: no price for A100 in onprem/berlin
+            no: 4 pods at a time with 32 GPU, 4 CPU, 4 GiB together do not fit its Nodes of any one topology.kubernetes.io/zone even when these are empty (24 GPU, 288 CPU, 1152 GiB)
+            fix: lower parallelism, or add Nodes to one zone
+        smallest fix: ask for 3 pods at a time, which would start now on a; or on a: lower parallelism, or add Nodes to one zone
+    "#]],
+    );
 }
 
 #[test]

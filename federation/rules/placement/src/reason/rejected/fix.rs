@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use muster_model::{
     CudaVersion, Driver, Location, MemberName, PendingReason, PriceClass, Requirement, Resources, label,
+    node_keys,
 };
 use muster_quota::Obstacle;
 
@@ -203,10 +204,7 @@ impl Rejected {
             Rejected::NodeTooSmall { largest, .. } => {
                 format!("ask for at most {largest} per pod, or add larger Nodes")
             }
-            Rejected::GangTooLarge { one: None, .. } => "lower parallelism, or add Nodes".to_owned(),
-            Rejected::GangTooLarge { one: Some(label), .. } => {
-                format!("let its pods have more than one {label}, or lower parallelism")
-            }
+            Rejected::GangTooLarge { one, .. } => smaller_gang(one.as_deref()),
             Rejected::NoPrice { model, place, class } => {
                 let field = if *class == PriceClass::Spot { "a spot price" } else { "an on-demand price" };
                 format!("add {field} of {model} in {} to a PriceBook", region(place))
@@ -252,6 +250,16 @@ impl Rejected {
                 "wait until {job} has started, or set activeDeadlineSeconds so that this job ends before {ends}"
             ),
         }
+    }
+}
+
+/// `shared` is the label of which all pods need one value.
+fn smaller_gang(shared: Option<&str>) -> String {
+    match shared {
+        None => "lower parallelism, or add Nodes".to_owned(),
+        // A member's fast network may demand one zone, which the job cannot change.
+        Some(node_keys::ZONE) => "lower parallelism, or add Nodes to one zone".to_owned(),
+        Some(label) => format!("let its pods have more than one {label}, or lower parallelism"),
     }
 }
 
