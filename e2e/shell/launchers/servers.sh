@@ -47,7 +47,7 @@ END
 
 each_launcher_spans_two_hosts() {
     # Each host has its own range of pod addresses.
-    prints '^2$' eval 'launch "cut -d. -f3 \$MUSTER_HOSTFILE" 2>/dev/null | sort -u | wc -l'
+    [ "$(launch 'cat $MUSTER_HOSTFILE' | grep -o '100\.96\.[0-9]*' | sort -u | wc -l)" = 2 ]
     the_remote_shell_reaches_the_jobs_pods_and_nothing_else
     a_failed_command_gives_its_exit_code
     a_late_worker_is_awaited 60
@@ -55,7 +55,7 @@ each_launcher_spans_two_hosts() {
     a_stop_lets_all_ranks_save openmpi5
     deepspeed_starts_one_world
     each_pod_finds_its_peers
-    SETTINGS=RAY_USAGE_STATS_ENABLED=0 sums 'rank 0 of 2: sum 3' ray_sum launchers-environments/ray 'ray start --head'
+    ray_starts_one_cluster
 }
 
 unused_devices_are_reported() {

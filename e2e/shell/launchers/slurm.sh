@@ -9,14 +9,14 @@ TOOLS=$1
 open_home_of_root() {
     local folder
     mkdir real-home
-    mount --rbind /root real-home
-    mount -t tmpfs -o mode=755 tmpfs /root
+    mount --rbind ~root real-home
+    mount -t tmpfs -o mode=755 tmpfs ~root
     for folder in real-home/*/ real-home/.[!.]*/; do
-        [ ! -d "$folder" ] || mount --mkdir --rbind "$folder" "/root/${folder#*/}"
+        [ ! -d "$folder" ] || mount --mkdir --rbind "$folder" ~root/"${folder#*/}"
     done
 }
 
-[[ $TOOLS != /root/* ]] || open_home_of_root
+[[ $TOOLS != ~root/* ]] || open_home_of_root
 start_all
 join_site 'interval: 2s'
 prints 'step [0-9]+ on node2' launch '"$MUSTER_RSH" "$(sed -n "2s/ .*//p" "$MUSTER_HOSTFILE")" "echo step \$SLURM_STEP_ID on \$SLURMD_NODENAME"'

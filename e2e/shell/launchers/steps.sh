@@ -60,6 +60,11 @@ deepspeed_starts_one_world() {
     sums 'rank 3 of 4: sum 10' deepspeed_sum training-environment '-- deepspeed'
 }
 
+ray_starts_one_cluster() {
+    SETTINGS="RAY_USAGE_STATS_ENABLED=0 LD_LIBRARY_PATH=$TOOLS/launchers-environments/ray/lib" \
+        sums 'rank 0 of 2: sum 3' ray_sum launchers-environments/ray 'ray start --head'
+}
+
 each_pod_finds_its_peers() {
     sums 'rank 3 of 4: sum 10' torch_sum training-environment '-- torchrun'
     sums 'rank 3 of 4: sum 10' accelerate_sum training-environment 'accelerate launch'

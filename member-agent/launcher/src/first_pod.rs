@@ -47,7 +47,7 @@ pub(crate) fn run(pod: &Pod, words: &[String]) -> anyhow::Result<u8> {
         first_variables: BTreeSet::new(),
     };
     let added = variables::for_launchers(&gang, words);
-    let all = variables::own().chain(added.clone());
+    let all = pod::variables().chain(added.clone());
     gang.first_variables = all.map(|(name, value)| gang.mark(&name, &value)).collect();
     gang.write().context("cannot write the host files")?;
 

@@ -19,7 +19,6 @@ use aws_lc_rs::hmac;
 use muster_model::variable;
 use serde::{Deserialize, Serialize};
 
-use crate::intel_mpi;
 use crate::wire::Facts;
 
 const FILE: &str = "gang.json";
@@ -28,6 +27,10 @@ pub(crate) const HYDRA_HOSTS: &str = "hosts.hydra";
 pub(crate) const RSH: &str = "muster-rsh";
 pub(crate) const BIN: &str = "bin";
 pub(crate) const USED: &str = "used";
+/// The programs of Intel MPI that `bin` hides.
+pub(crate) const PROGRAMS_OF_INTEL: [&str; 2] = ["mpiexec", "mpiexec.hydra"];
+/// No other MPI has this program.
+pub(crate) const SIGN_OF_INTEL: &str = "impi_info";
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Gang {
@@ -73,8 +76,8 @@ impl Gang {
         fs::create_dir(self.path(BIN))?;
         let mut verbs = vec!["deepspeed", "pdsh", "ssh"];
         // Build tools locate MPI by its `mpiexec`, so no other one is hidden.
-        if self.hidden_program(intel_mpi::SIGN).is_some() {
-            verbs.extend(intel_mpi::PROGRAMS);
+        if self.hidden_program(SIGN_OF_INTEL).is_some() {
+            verbs.extend(PROGRAMS_OF_INTEL);
         }
         for verb in verbs {
             self.write_program(&self.path(BIN).join(verb), verb)?;

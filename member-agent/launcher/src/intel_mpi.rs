@@ -7,11 +7,8 @@ use std::process::Command;
 
 use anyhow::Context;
 
-use crate::gang::Gang;
+use crate::gang::{Gang, SIGN_OF_INTEL};
 
-pub(crate) const PROGRAMS: [&str; 2] = ["mpiexec", "mpiexec.hydra"];
-/// No other MPI has this program.
-pub(crate) const SIGN: &str = "impi_info";
 /// Intel MPI takes only one of these flags.
 const CHOICES: [&str; 4] = ["genvall", "genvexcl", "genvlist", "genvnone"];
 
@@ -19,7 +16,7 @@ const CHOICES: [&str; 4] = ["genvall", "genvexcl", "genvlist", "genvnone"];
 pub(crate) fn run(gang: &Gang, name: &str, words: &[String]) -> anyhow::Result<u8> {
     let real = gang.hidden_program(name).with_context(|| format!("{name}: command not found"))?;
     // The command may have changed to another MPI since it began.
-    let is_intels = real.with_file_name(SIGN).exists();
+    let is_intels = real.with_file_name(SIGN_OF_INTEL).exists();
     let has_chosen = words.iter().any(|word| CHOICES.contains(&word.trim_start_matches('-')));
     let mut command = Command::new(real);
     if is_intels && !has_chosen {

@@ -57,7 +57,7 @@ fn dispatch(args: &[String]) -> anyhow::Result<u8> {
         ("ssh", [folder, words @ ..]) => shell::ssh(&gang::Gang::read(folder)?, words),
         ("pdsh", [folder, words @ ..]) => pdsh::run(&gang::Gang::read(folder)?, words),
         ("deepspeed", [folder, words @ ..]) => deepspeed::run(&gang::Gang::read(folder)?, words),
-        (name, [folder, words @ ..]) if intel_mpi::PROGRAMS.contains(&name) => {
+        (name, [folder, words @ ..]) if gang::PROGRAMS_OF_INTEL.contains(&name) => {
             intel_mpi::run(&gang::Gang::read(folder)?, name, words)
         }
         ("measure", []) => measure::run(),

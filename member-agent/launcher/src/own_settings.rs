@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::gang::Gang;
-use crate::variables;
+use crate::pod;
 
 const SETTINGS_FILE: &str = "openmpi-mca-params.conf";
 /// A larger file is data, and no script.
@@ -16,7 +16,7 @@ pub(crate) struct OwnSettings(Vec<String>);
 impl OwnSettings {
     /// Reads the variables, the command, the scripts that it names, and Open MPI's files of settings.
     pub(crate) fn find(gang: &Gang, words: &[String]) -> OwnSettings {
-        let of_mpi = variables::own().filter(|(name, _)| name.contains("_MCA_"));
+        let of_mpi = pod::variables().filter(|(name, _)| name.contains("_MCA_"));
         let mut texts: Vec<String> = of_mpi.map(|(name, value)| format!("{name}={value}")).collect();
         texts.extend_from_slice(words);
         let named = words.iter().flat_map(|word| word.split_whitespace()).map(PathBuf::from);

@@ -78,3 +78,8 @@ pub(crate) fn has_named_gpus() -> bool {
     std::env::var("CUDA_VISIBLE_DEVICES")
         .is_ok_and(|listed| listed.contains("GPU-") || listed.contains("MIG-"))
 }
+
+/// Returns this process's variables, without those that are no text.
+pub(crate) fn variables() -> impl Iterator<Item = (String, String)> {
+    std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()))
+}

@@ -6,6 +6,7 @@ use muster_model::{mutant, variable};
 
 use crate::gang::{BIN, Gang, HOSTS, HYDRA_HOSTS, RSH};
 use crate::own_settings::OwnSettings;
+use crate::pod;
 
 /// The variables that every shell sets for itself.
 const OF_EACH_SHELL: [&str; 4] = ["_", "OLDPWD", "PWD", "SHLVL"];
@@ -41,20 +42,21 @@ pub(crate) fn changed(gang: &Gang) -> BTreeMap<String, String> {
         !gang.first_variables.contains(&gang.mark(name, value))
             || mutant!(workers_get_the_first_pods_variables)
     };
-    own().filter(|(name, value)| is_new(name, value) && !OF_EACH_SHELL.contains(&name.as_str())).collect()
-}
-
-/// Returns this process's variables, without those that are no text.
-pub(crate) fn own() -> impl Iterator<Item = (String, String)> {
-    std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()))
+    pod::variables()
+        .filter(|(name, value)| is_new(name, value) && !OF_EACH_SHELL.contains(&name.as_str()))
+        .collect()
 }
 
 /// Version 5 reads the variables of its runtime, PRRTE. Only the first pod has the remote shell, so it starts all daemons
-/// itself. Binding would give each rank one core, which its data loaders share.
+/// itself. A daemon still fails unless the first word of that shell is a program in its own pod. It stays attached, so that
+/// its errors reach the log, and its pod waits for it during a stop. Binding would give each rank one core, which its data
+/// loaders share.
 fn open_mpi(hosts: &str, rsh: &str, own: &OwnSettings) -> Vec<(&'static str, String)> {
+    let agent = format!("/bin/sh {rsh}");
     let mut settings = vec![
         (["OMPI_MCA_orte_default_hostfile", "PRTE_MCA_prte_default_hostfile"], hosts),
-        (["OMPI_MCA_plm_rsh_agent", "PRTE_MCA_plm_ssh_agent"], rsh),
+        (["OMPI_MCA_plm_rsh_agent", "PRTE_MCA_plm_ssh_agent"], &agent),
+        (["OMPI_MCA_orte_leave_session_attached", "PRTE_MCA_prte_leave_session_attached"], "1"),
         (["OMPI_MCA_plm_rsh_no_tree_spawn", "PRTE_MCA_plm_ssh_no_tree_spawn"], "1"),
         (["OMPI_MCA_plm_rsh_num_concurrent", "PRTE_MCA_plm_ssh_num_concurrent"], "256"),
     ];
