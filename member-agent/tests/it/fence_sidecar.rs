@@ -95,12 +95,14 @@ fn serve(deadlines: Arc<Deadlines>) -> SocketAddr {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     socket.set_read_timeout(Some(Duration::from_millis(200))).unwrap();
     let address = socket.local_addr().unwrap();
+    // An agent on the Pod's own Node answers from another address.
+    let sender = UdpSocket::bind("127.0.0.2:0").unwrap();
     std::thread::spawn(move || {
         let mut question = [0; 512];
         while Arc::strong_count(&deadlines) > 1 {
             let Ok((length, asker)) = socket.recv_from(&mut question) else { continue };
             if let Some(answer) = deadlines.answer(&question[..length], SystemClock.now()) {
-                let _gone = socket.send_to(&answer, asker);
+                let _gone = sender.send_to(&answer, asker);
             }
         }
     });

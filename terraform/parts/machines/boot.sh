@@ -10,7 +10,7 @@
 # executable.sh has further steps.
 set -euo pipefail
 # shellcheck source=/dev/null
-. "${MUSTER_MACHINE_ENV:-/etc/muster/machine.env}"
+[ -n "${FOLDER:-}" ] || . "${MUSTER_MACHINE_ENV:-/etc/muster/machine.env}"
 
 KUBERNETES=v1.34.3
 DEVICE_PLUGIN=nvcr.io/nvidia/k8s-device-plugin:v0.17.4
@@ -30,7 +30,7 @@ CACHES=(/var/lib/muster-caches/cache-{1..128})
 BRIDGE=muster0
 OVERLAY=muster-vxlan
 RULE_MARK=muster-machine
-# Own hosts set FOLDER, and ADDRESS for their private network.
+# Own hosts have their settings before this script, among them FOLDER, and ADDRESS for their private network.
 ETC=${FOLDER:-/etc/muster}
 BIN=${FOLDER:-/usr/local}/bin
 

@@ -77,13 +77,7 @@ impl Server {
             }
             bar.enable_steady_tick(Duration::from_secs(1));
             let role = if servers.is_empty() { "control" } else { "worker" };
-            let settings = [
-                ("MUSTER_MACHINE_ENV", "/dev/null"),
-                ("FOLDER", FOLDER),
-                ("MEMBER", member),
-                ("NODE", node.as_str()),
-                ("ROLE", role),
-            ];
+            let settings = [("FOLDER", FOLDER), ("MEMBER", member), ("NODE", node.as_str()), ("ROLE", role)];
             let settings = settings.iter().map(|pair| (pair.0.to_owned(), pair.1.to_owned())).collect();
             servers.push(Server { host: Host::new(destination, ssh), node, settings, bar });
         }

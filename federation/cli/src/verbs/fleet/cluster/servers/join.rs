@@ -157,9 +157,11 @@ impl Servers<'_> {
         for server in servers.iter_mut() {
             server.set("NETWORK", self.args.network.as_deref().unwrap_or_default());
         }
+        let known = cluster.map(hosts_of).transpose()?.unwrap_or_default();
         let expected = Expected {
             member: self.name,
             has_member: cluster.is_some(),
+            known: &known,
             architecture: executable.architecture,
         };
         checks::run(servers, &expected).await

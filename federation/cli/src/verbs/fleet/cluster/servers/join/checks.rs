@@ -11,6 +11,8 @@ pub(super) struct Expected<'a> {
     pub member: &'a str,
     /// Whether the hub has a member of this name.
     pub has_member: bool,
+    /// The hosts that this member has.
+    pub known: &'a [String],
     pub architecture: &'a str,
 }
 
@@ -95,10 +97,13 @@ async fn check(server: &Server, expected: &Expected<'_>) -> Result<Checked, Fail
             "its clock differs from this machine's by {error} s; run `timedatectl set-ntp true` on the wrong one"
         )));
     }
+    // A host that was removed while it was down still has its cluster's files, but is set up anew.
+    let has_left = !expected.known.is_empty() && !expected.known.contains(&server.host.destination);
+    let kubernetes = if has_left { "" } else { answers.one("kubernetes") };
     Ok(Checked {
         address: answers.one("address").to_owned(),
         gpu: answers.one("gpu").to_owned(),
-        kubernetes: answers.one("kubernetes").to_owned(),
+        kubernetes: kubernetes.to_owned(),
         executable: answers.one("executable").to_owned(),
         has_rdma: !answers.one("rdma").is_empty(),
         missing_packages: answers.one("packages").to_owned(),
