@@ -1,6 +1,6 @@
 # shellcheck shell=bash source=/dev/null disable=SC2016,SC2034
 # The real launchers, and the fast network, on the three hosts of `terraform/test/servers`. That script reads this one in a
-# subshell, and gives it `join`, `cluster`, `on` and IMAGE.
+# subshell, and gives it its functions and variables.
 . "$CHECKOUT/e2e/shell/prelude.sh"
 . "$CHECKOUT/e2e/shell/launchers/steps.sh"
 TOOLS=$LAUNCHER_TOOLS
@@ -74,14 +74,21 @@ gangs_get_the_devices() {
     prints 'none /dev/infiniband/\*' muster run "${PLACE[@]}" --gpus 8 -- sh -c 'echo ${NCCL_IB_HCA-none} /dev/infiniband/*'
 }
 
-# The hosts all have one name and a Docker bridge with one address, which MPI must not use.
+# The hosts all have a Docker bridge with the same address, which MPI must not use.
 only_whole_nodes_get_the_hosts_network() {
-    local mpi
+    local flags mpi number
     change_entry 'gangNetwork: {resources: {rdma/ib: 1}, hostNetwork: true, env: {GLOO_SOCKET_IFNAME: eth1}}'
     prints '100\.96\..*100\.96\.' launch 'cat $MUSTER_HOSTFILE'
+    refuses 'both have the host name "ubuntu"' muster run "${PLACE[@]}" --nodes 2 --gpus 8 --launcher -- true
+    for number in "${MACHINES[@]}"; do
+        nsenter --uts --target "$(init_of "$number")" hostname "host-$number"
+    done
     for mpi in openmpi4 openmpi5 mpich impi; do
-        prints '10\.77\.0\..*10\.77\.0\..*rank 15 of 16: sum 136 in pod 1' with_program mpi_sum "launchers-environments/$mpi" \
-            muster run --nodes 2 --gpus 8 --launcher --workdir . -- sh -c 'cat $MUSTER_HOSTFILE; mpirun python train.py'
+        # Sixteen ranks would spin for minutes on a few cores.
+        flags='--map-by ppr:1:node'
+        [[ $mpi = openmpi* ]] || flags='-ppn 1'
+        prints '10\.77\.0\..*10\.77\.0\..*rank 1 of 2: sum 3 in pod 1' with_program mpi_sum "launchers-environments/$mpi" \
+            muster run --nodes 2 --gpus 8 --launcher --workdir . -- sh -c "cat \$MUSTER_HOSTFILE; mpirun -n 2 $flags python train.py"
     done
     prints 'rank 1 of 2' with_program mpi_sum launchers-environments/openmpi4 muster run --nodes 2 --gpus 8 --launcher --workdir . -- \
         mpirun --map-by ppr:1:node --mca btl_tcp_if_exclude lo,docker0,muster0,muster-vxlan python train.py

@@ -37,6 +37,7 @@ fn mutants_are_caught() {
     let bugs = [
         ("late_workers_are_given_up", "has not answered"),
         ("workers_get_the_first_pods_variables", "pod 0 has abc"),
+        ("launched_pods_share_a_host_name", "both have the host name"),
     ];
     for (bug, words) in bugs {
         let Some(result) = run("machine", bug) else { return };

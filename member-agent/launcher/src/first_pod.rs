@@ -1,6 +1,6 @@
 //! The program of the first pod: it waits for the others, runs the job's command, and releases them if that succeeds.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, TcpStream, ToSocketAddrs};
 use std::process::Command;
@@ -46,6 +46,7 @@ pub(crate) fn run(pod: &Pod, words: &[String]) -> anyhow::Result<u8> {
         key: pod.key.clone(),
         first_variables: BTreeSet::new(),
     };
+    check_host_names(&gang.hosts)?;
     let added = variables::for_launchers(&gang, words);
     let all = pod::variables().chain(added.clone());
     gang.first_variables = all.map(|(name, value)| gang.mark(&name, &value)).collect();
@@ -148,6 +149,20 @@ fn hosts(pod: &Pod, workers: &[Held]) -> io::Result<Vec<Host>> {
         hosts.push(Host { name, route: Route::Worker(address), facts: worker.facts.clone() });
     }
     Ok(hosts)
+}
+
+/// MPI would take the ranks of two pods with one host name for neighbours, and hang or give them wrong local ranks.
+fn check_host_names(hosts: &[Host]) -> anyhow::Result<()> {
+    let mut ranks = BTreeMap::new();
+    for (rank, host) in hosts.iter().enumerate() {
+        let Some(name) = &host.facts.hostname else { continue };
+        if let Some(other) = ranks.insert(name, rank) {
+            bail!(
+                "the pods {other} and {rank} both have the host name {name:?}, which confuses MPI; give each machine its own name, or on a single machine use --nodes 1"
+            );
+        }
+    }
+    Ok(())
 }
 
 /// Whether the pod runs in the batch step of a Slurm member. In an image it has neither `srun` nor these variables.

@@ -105,13 +105,6 @@ impl Gang {
         self.hosts.iter().any(|host| host.route == Route::Srun)
     }
 
-    /// Whether several pods run on one machine, and so have one host name.
-    pub(crate) fn shares_a_machine(&self) -> bool {
-        self.hosts
-            .iter()
-            .any(|host| matches!(host.route, Route::Worker(address) if address.ip().is_loopback()))
-    }
-
     /// Returns a number that stands for a variable with this value.
     pub(crate) fn mark(&self, name: &str, value: &str) -> u64 {
         let key = hmac::Key::new(hmac::HMAC_SHA256, self.key.as_bytes());

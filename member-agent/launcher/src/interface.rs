@@ -15,7 +15,8 @@ pub(crate) fn facts(address: IpAddr) -> Facts {
     let own = all.iter().find(|(_, its)| *its == address.to_canonical()).map(|(name, _)| name.clone());
     let mut outside = all.iter().filter(|(_, its)| its.is_ipv4() && !its.is_loopback());
     let has_other_interfaces = outside.any(|(name, _)| Some(name) != own.as_ref());
-    Facts { interface: own, has_other_interfaces, gpus: pod::gpu_numbers() }
+    let hostname = nix::unistd::gethostname().ok().map(|name| name.to_string_lossy().into_owned());
+    Facts { hostname, interface: own, has_other_interfaces, gpus: pod::gpu_numbers() }
 }
 
 /// Listens for IPv6 and IPv4, or for IPv4 alone where the kernel has nothing else.

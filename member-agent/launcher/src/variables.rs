@@ -23,10 +23,6 @@ pub(crate) fn for_launchers(gang: &Gang, words: &[String]) -> BTreeMap<String, S
         defaults.extend(hydra(&path(HYDRA_HOSTS), &path(RSH), gang.slots));
         defaults.extend(interface(gang, &own));
     }
-    // Open MPI names its files of shared memory after the host, so the ranks of two pods would overwrite each other's.
-    if gang.shares_a_machine() {
-        defaults.push(("OMPI_MCA_btl", "self,tcp".to_owned()));
-    }
     defaults.retain(|(name, _)| std::env::var_os(name).is_none());
     let search = std::env::var("PATH").unwrap_or_else(|_| "/usr/bin:/bin".to_owned());
     defaults.push(("PATH", format!("{}:{search}", path(BIN))));

@@ -50,6 +50,7 @@ pub(crate) struct Order {
 /// A pod's description of itself.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Facts {
+    pub(crate) hostname: Option<String>,
     /// The interface by which it reaches the other pods.
     pub(crate) interface: Option<String>,
     pub(crate) has_other_interfaces: bool,

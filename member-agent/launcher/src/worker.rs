@@ -57,6 +57,7 @@ pub(crate) fn serve(pod: &Pod) -> anyhow::Result<u8> {
             return Ok(0);
         }
         if signals::is_stopping() && state.commands == 0 {
+            eprintln!("muster: stopped; the first pod's log has the output of this pod's processes");
             return Ok(signals::TERMINATED);
         }
         if state.lost_at.is_some_and(|lost_at| lost_at.elapsed() > ORPHAN_PATIENCE) {

@@ -39,6 +39,18 @@ pub fn added(pod: &PodSpec, has_images: bool) -> Option<PodSpec> {
     Some(pod)
 }
 
+/// Returns a host name for each pod but the first of a gang with a launcher.
+///
+/// MPI takes all ranks with one host name for neighbours, and would give them wrong local ranks. The name is a loopback
+/// address, because that resolves without a hosts file.
+pub(crate) fn name_for_launcher(pod: &PodSpec) -> Option<String> {
+    let rank = pod.gang.as_ref()?.rank;
+    if rank == 0 || !pod.view().has_launcher() || muster_model::mutant!(launched_pods_share_a_host_name) {
+        return None;
+    }
+    Some(format!("127.1.0.{rank}"))
+}
+
 /// Returns a pod's host name, cut as by a kubelet.
 pub(crate) fn hostname(pod: &PodSpec) -> String {
     let whole = pod.view().hostname().unwrap_or(&pod.identity.name);

@@ -15,16 +15,20 @@ use crate::spec::{ShimSpec, VolumeKind};
 use crate::volumes::folder_of;
 use crate::{file_tree, user};
 
-/// Must run in the pod's folder and mount namespace, after its volumes exist. Does nothing for a pod without images.
+/// Must run in the pod's folder and mount namespace, after its volumes exist. A pod without images gets at most a host name.
 pub(crate) fn prepare(spec: &ShimSpec, isolation: Isolation) -> Result<(), ShimError> {
-    let Some(sandbox) = &spec.sandbox else { return Ok(()) };
+    let Some(sandbox) = &spec.sandbox else {
+        return match &spec.own_hostname {
+            Some(name) if isolation == Isolation::PidNamespace => become_host(name),
+            _ => Ok(()),
+        };
+    };
     if isolation != Isolation::PidNamespace {
         let reason =
             "this machine no longer permits namespaces; `muster doctor` names the setting".to_owned();
         return Err(ShimError::Spec { field: "sandbox", reason });
     }
-    unshare(CloneFlags::CLONE_NEWIPC | CloneFlags::CLONE_NEWUTS).map_err(ShimError::system("unshare"))?;
-    sethostname(&sandbox.hostname).map_err(ShimError::system("sethostname"))?;
+    become_host(&sandbox.hostname)?;
     for volume in &spec.volumes {
         let folder = folder_of(&volume.name);
         open_volume(&folder, volume.kind, sandbox.volume_group)
@@ -37,6 +41,11 @@ pub(crate) fn prepare(spec: &ShimSpec, isolation: Isolation) -> Result<(), ShimE
     // restarts get this version even after an upgrade.
     let bind = || muster_container::bind_file_read_only(&std::env::current_exe()?, Path::new(STARTER_FILE));
     bind().map_err(ShimError::system("mount the shim's executable"))
+}
+
+fn become_host(name: &str) -> Result<(), ShimError> {
+    unshare(CloneFlags::CLONE_NEWIPC | CloneFlags::CLONE_NEWUTS).map_err(ShimError::system("unshare"))?;
+    sethostname(name).map_err(ShimError::system("sethostname"))
 }
 
 /// Gives a volume the modes and the group that a kubelet would. The pod's folder keeps other users out.

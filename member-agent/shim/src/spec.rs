@@ -105,6 +105,9 @@ pub struct ShimSpec {
     /// Whether such commands get a `/dev/shm` of their own.
     #[serde(default)]
     pub has_own_shared_memory: bool,
+    /// The host name of such commands, if they need their own. They then share no System V objects either.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub own_hostname: Option<String>,
     /// Whether the processes that its command leaves in the background get a moment to finish.
     #[serde(default)]
     pub awaits_background: bool,

@@ -237,6 +237,7 @@ impl ProcessBackend {
                 .map(|data| data.files.clone())
                 .collect(),
             has_own_shared_memory: true,
+            own_hostname: if self.is_staging { None } else { crate::hosts::name_for_launcher(pod) },
             awaits_background: pod.view().has_surroundings(),
             temporary: None,
         })
