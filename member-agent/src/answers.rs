@@ -154,6 +154,7 @@ async fn send(
         BackendError::NoSuchContainer { .. } | BackendError::NoLog(_) => {
             error(StreamErrorCode::BadRequest, failed.to_string())
         }
+        BackendError::System(_, cause) => internal(format!("{failed}: {cause}")),
         _ => internal(failed.to_string()),
     })?;
     while let Some(piece) = stream.next().await {

@@ -274,7 +274,7 @@ async fn job(api: &Api, part: &LogPart, kind: WorkKind, name: &str, prefix: Pref
     in_turn(api, part, &pods, prefix.if_several(pods.len() > 1), stored).await
 }
 
-/// Prints the log of each pod, from the store if its member fails.
+/// Prints the log of each pod, from the store if its member fails. A pod on a dead Node does not hide those after it.
 async fn in_turn<F: Future<Output = StoredLogs>>(
     api: &Api,
     part: &LogPart,
@@ -282,6 +282,7 @@ async fn in_turn<F: Future<Output = StoredLogs>>(
     prefix: Prefix,
     stored: impl Fn() -> F,
 ) -> anyhow::Result<Exit> {
+    let mut first_failure = None;
     for pod in pods {
         // Without any log, the hub's error says why.
         if pod.has_started || pods.iter().all(|pod| !pod.has_started) {
@@ -291,13 +292,16 @@ async fn in_turn<F: Future<Output = StoredLogs>>(
                 continue;
             };
             let stored = stored().await.of_pod(&pod.name);
-            if stored.is_empty() {
-                return Err(failure.into());
+            if !stored.is_empty() {
+                stored.print(api, part, prefix).await?;
+            } else if first_failure.is_none() {
+                first_failure = Some(failure);
+            } else {
+                warn(&format!("muster: {failure}"));
             }
-            stored.print(api, part, prefix).await?;
         }
     }
-    Ok(Exit::Done)
+    first_failure.map_or(Ok(Exit::Done), |failure| Err(failure.into()))
 }
 
 /// Prints the log of each rank in turn. A missing log is reported and does not hide the others.
