@@ -24,13 +24,15 @@ spec:
       taints: [{key: nvidia.com/gpu, effect: NoSchedule}]
       requirements: [{key: node.kubernetes.io/instance-type, operator: In, values: [p5.48xlarge]}]
 END
-cat >types.json <<'END'
+cat >one-zone.json <<'END'
 [{"name": "p5.48xlarge", "architecture": "amd64", "operatingSystems": ["linux"],
   "resources": {"cpu": "192", "memory": "2Ti", "pods": "110", "ephemeral-storage": "1Ti", "nvidia.com/gpu": "8"},
   "offerings": [{"Price": 1, "Available": true, "Requirements": [
     {"key": "karpenter.sh/capacity-type", "operator": "In", "values": ["on-demand"]},
     {"key": "topology.kubernetes.io/zone", "operator": "In", "values": ["a"]}]}]}]
 END
+# Karpenter chooses each Node's zone by itself.
+jq '.[0].offerings |= [.[0] | .Requirements[1].values = (["a"], ["b"], ["c"])]' one-zone.json >types.json
 start_kwok
 KUBECONFIG=$CLUSTER_1/kubeconfig karpenter --disable-leader-election --instance-types-file-path types.json >karpenter.log 2>&1 &
 muster up --controllers 1 --listen 10.77.1.1 --state hub >hub.log 2>&1 &
@@ -49,6 +51,7 @@ muster run --name gang --region inside --image "$BUSYBOX" --gpus H100:8 --nodes 
 prints "pool $pool can add them" muster why gang
 eventually has 3 pods job-name=gang
 has 3 nodes $ordered
+prints '^(a a a|b b b|c c c)$' on 1 kubectl get nodes --selector $ordered -o 'jsonpath={.items[*].metadata.labels.topology\.kubernetes\.io/zone}'
 has 0 pods $ordered
 muster burst why $pool
 completes gang
