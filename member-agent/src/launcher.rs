@@ -1,5 +1,7 @@
 //! Prepares the pods of a gang whose first pod runs a launcher such as `mpirun` (decision 0172).
 
+use std::sync::Arc;
+
 use aws_lc_rs::hmac;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -16,11 +18,11 @@ const THROUGH_MUSTER: &str = r#"exec "${MUSTER_BIN:?the member has not given thi
 ///
 /// They are derived from the member's own key, so a restarted agent gives a late pod the key of the earlier ones.
 #[derive(Clone)]
-pub(crate) struct LauncherKeys(hmac::Key);
+pub(crate) struct LauncherKeys(Arc<hmac::Key>);
 
 impl LauncherKeys {
     pub(crate) fn new(member_key: &str) -> LauncherKeys {
-        LauncherKeys(hmac::Key::new(hmac::HMAC_SHA256, member_key.as_bytes()))
+        LauncherKeys(Arc::new(hmac::Key::new(hmac::HMAC_SHA256, member_key.as_bytes())))
     }
 
     /// Gives a pod with a launcher the key of its attempt. It travels as a Secret, so that no Pod or file shows it.

@@ -1,12 +1,14 @@
 //! Checks the field `gangNetwork` of a member's entry.
 
+use muster_kubeapi::validate::names::qualified_name;
 use muster_model::{is_device, is_extended};
 
 use super::MemberEntry;
 use super::site::check_variable;
 
 impl MemberEntry {
-    pub(super) fn check_gang_network(&self) -> Result<(), String> {
+    /// Returns the field and the reason if a value is wrong.
+    pub fn check_gang_network(&self) -> Result<(), String> {
         let Some(network) = &self.gang_network else { return Ok(()) };
         if !self.is_cluster() {
             return Err(
@@ -24,8 +26,13 @@ impl MemberEntry {
                 return Err(format!("gangNetwork.resources.{name}: must be at least 1"));
             }
         }
-        if let Some(name) = network.annotations.keys().find(|name| name.starts_with("muster.sh/")) {
-            return Err(format!("gangNetwork.annotations: {name:?} is one of Muster's own; remove it"));
+        for name in network.annotations.keys() {
+            if name.starts_with("muster.sh/") {
+                return Err(format!("gangNetwork.annotations: {name:?} is one of Muster's own; remove it"));
+            }
+            if let Some(problem) = qualified_name(name).first() {
+                return Err(format!("gangNetwork.annotations: {name:?}: {problem}"));
+            }
         }
         let mut variables = network.env.keys();
         variables.try_for_each(|name| check_variable(name)).map_err(|reason| format!("gangNetwork.{reason}"))

@@ -143,7 +143,7 @@ fn fits(entry: &MemberEntry, name: &str) -> Result<(), String> {
     }
     match &entry.context {
         Some(context) => Err(format!("context: {context:?} must be left out: the agent is in the cluster")),
-        None => Ok(()),
+        None => entry.check_gang_network(),
     }
 }
 

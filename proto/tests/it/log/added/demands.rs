@@ -47,12 +47,16 @@ fn launcher_of_a_gang() {
     let mut spec = JobSpec::default();
     *spec.constraints.demands.launcher = true;
     assert_eq!(level::agent_level_of(&spec), level::LAUNCHERS);
-    check_spec(Spec::Job(Arc::new(spec)), level::LAUNCHERS, &expect![[r#"
+    check_spec(
+        Spec::Job(Arc::new(spec)),
+        level::LAUNCHERS,
+        &expect![[r#"
         08011088d2b9c49f34204a8a016e0a1d0a0c6a6f62732e6578616d706c651206
         7465616d2d611a05747261696e121d92011a120408011001180630b0ea014202
         0a005200fa0605921e023001180322003a036164614210feed00000000000000
         000000000000028201120a100a1b2c3d000040008000000000000005
-    "#]]);
+    "#]],
+    );
 }
 
 #[test]

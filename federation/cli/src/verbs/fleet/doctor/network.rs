@@ -69,7 +69,7 @@ impl Check<'_> {
             let found = members.into_iter().find(|member| member.name == name);
             return found.ok_or_else(|| {
                 Failure::negative(format!(
-                    "--member: {name:?} has no Nodes; `muster get clusters` lists the members"
+                    "--member: {name:?} is no member, or has no Nodes; `muster get clusters` lists the members"
                 ))
             });
         }

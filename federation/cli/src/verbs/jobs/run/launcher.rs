@@ -1,5 +1,7 @@
 //! The rules of `--launcher`, and the advice for commands that need it.
 
+use std::path::Path;
+
 use super::manifest::JobArgs;
 use crate::exit::Failure;
 
@@ -30,27 +32,32 @@ impl JobArgs {
     /// Returns a warning if each pod of a gang would start a world of its own.
     pub(super) fn launcher_warning(&self) -> Option<String> {
         let pods = self.nodes.map(|sizes| sizes.max).filter(|pods| *pods > 1 && !self.launcher)?;
-        let name = launcher_in(&self.command)?;
+        let name = launcher_in(&self.command.join(" ")).or_else(|| self.launcher_in_scripts())?;
         Some(format!(
             "each of the {pods} pods runs {name} by itself, so their processes never meet; add --launcher to start one world"
         ))
     }
+
+    /// Looks into the shell scripts of the working folder that the command names.
+    fn launcher_in_scripts(&self) -> Option<&'static str> {
+        let folder = Path::new(self.pod.workdir.as_ref()?);
+        let scripts = self.possible_paths().into_iter().map(|word| folder.join(word));
+        let mut scripts =
+            scripts.filter(|file| file.extension().is_some_and(|it| it == "sh" || it == "bash"));
+        scripts.find_map(|file| launcher_in(&std::fs::read_to_string(file).ok()?))
+    }
 }
 
-/// Finds a launcher among the words of a command, or of a script that is one of them. It may be an installed package
-/// or a flag's value too, so only the place of a program counts.
-fn launcher_in(command: &[String]) -> Option<&'static str> {
-    let text = command.join(" ");
+/// Finds a launcher in a command or a script. It may be an installed package or a flag's value too, so only the place of a
+/// program counts.
+fn launcher_in(text: &str) -> Option<&'static str> {
     if text.contains(ON_EACH_NODE) {
         return None;
     }
     let steps = text.split([';', '&', '|', '\n', '(']);
-    steps.filter_map(|step| step.split_whitespace().find(|word| !only_starts_another(word))).find_map(
-        |word| {
-            let name = program(word);
-            LAUNCHERS.into_iter().find(|launcher| *launcher == name)
-        },
-    )
+    let mut programs =
+        steps.filter_map(|step| step.split_whitespace().find(|word| !only_starts_another(word)));
+    programs.find_map(|word| LAUNCHERS.into_iter().find(|launcher| *launcher == program(word)))
 }
 
 /// Whether a word comes before the program in commands such as `sh -c`, `uv run` or `env A=1`.
@@ -83,8 +90,7 @@ mod tests {
             ("torchrun train.py --strategy deepspeed", None),
             ("sh -c pip install deepspeed; torchrun deepspeed.py", None),
         ] {
-            let words: Vec<String> = command.split(' ').map(str::to_owned).collect();
-            assert_eq!(launcher_in(&words), launcher, "{command}");
+            assert_eq!(launcher_in(command), launcher, "{command}");
         }
     }
 }

@@ -100,7 +100,7 @@ pub struct PodArgs {
     pull_secret: Option<String>,
     /// Send this folder, without .git and what git ignores or .musterignore excludes, and run in a copy of it
     #[arg(long, value_name = "DIR", help_heading = FILES)]
-    workdir: Option<String>,
+    pub(super) workdir: Option<String>,
     /// Shell script that runs before the command, such as 'uv sync'
     #[arg(long, value_name = "SCRIPT", help_heading = FILES)]
     setup: Option<String>,

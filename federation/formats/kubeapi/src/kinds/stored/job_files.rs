@@ -55,6 +55,7 @@ pub(super) fn add_to(spec: &mut Spec, object: &Value, old: Option<&Value>) -> Re
 ///
 /// Earlier releases accepted them, so they give warnings. Only a job that would run without its volumes is refused.
 pub(super) fn check_places(spec: &Spec, object: &Value) -> Result<Vec<Warning>, Vec<FieldError>> {
+    check_launcher(spec, object)?;
     let (wrong, right) = match spec {
         Spec::Job(job) => (templates(job, object), ""),
         _ if object["spec"]["jobTemplate"].is_object() => (vec![""], "/spec/jobTemplate"),
@@ -75,6 +76,17 @@ pub(super) fn check_places(spec: &Spec, object: &Value) -> Result<Vec<Warning>, 
         warnings.push(Warning::about(field, advice.clone()));
     }
     Ok(warnings)
+}
+
+/// Refuses a launcher that only the job's own metadata asks for. Each pod would run its command, and succeed alone.
+fn check_launcher(spec: &Spec, object: &Value) -> Result<(), Vec<FieldError>> {
+    let Spec::Job(job) = spec else { return Ok(()) };
+    let given = At::root(object, "").metadata("annotations", annotation::LAUNCHER);
+    if given.text() != "true" || *job.constraints.demands.launcher {
+        return Ok(());
+    }
+    let field = format!("metadata.annotations[{}]", annotation::LAUNCHER);
+    Err(vec![FieldError::forbidden(field, "has no effect there; move it to the pod template")])
 }
 
 /// Reads the annotations of a new or changed object. `templates` are the JSON pointers to its pod templates.

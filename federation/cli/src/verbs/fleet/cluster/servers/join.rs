@@ -14,6 +14,7 @@ use clap::Args;
 use indicatif::MultiProgress;
 use muster_api::members::JoinTokenRequest;
 use muster_api::routes;
+use muster_model::Backend;
 use serde_json::{Value, json};
 
 use self::checks::{Checked, Expected};
@@ -96,6 +97,10 @@ impl Servers<'_> {
         let entry = self.complete_entry()?;
         let executable = Executable::read(&self.site.executable()?)?;
         let cluster = find_cluster(&self.api, self.name).await?;
+        if cluster.as_ref().is_some_and(|cluster| cluster["spec"]["backend"] != Backend::Kubernetes.word()) {
+            let reason = format!("the member {} exists, and is no cluster; choose another name", self.name);
+            return Err(Failure::negative(reason).into());
+        }
         let known = cluster.as_ref().map(hosts_of).transpose()?.unwrap_or_default();
         let hosts = all_hosts(self.name, known, &self.site.ssh)?;
         let bars = MultiProgress::new();
