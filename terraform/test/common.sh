@@ -1,5 +1,5 @@
 #!/bin/bash
-# What `boot` and `servers` share: a network with a hub and a download site, and the steps that use its machines.
+# The tests `boot` and `servers` share this set-up: a network with a hub and a download site, and the steps that use its machines.
 
 TESTS=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # The machines write about 8 GB.

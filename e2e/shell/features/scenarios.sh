@@ -124,6 +124,13 @@ row_gang() {
     logs gang 'rank 1 heard rank 0 of 2' --all-ranks
 }
 
+row_launcher() {
+    run launcher '
+        for host in $(busybox cut -d" " -f1 $MUSTER_HOSTFILE); do ssh $host "echo $WORD in \${SLURMD_NODENAME:-\$MUSTER_RANK}"; done
+        ' --nodes 2 --gpus "$GANG_GPUS" --launcher
+    logs launcher "$WORD in (0|node1).*$WORD in (1|node2)"
+}
+
 row_sweep() {
     run sweep 'echo $WORD $((side * side)) >$MUSTER_OUTPUT/area' --sweep side=2,3
     muster outputs job/sweep --to fetched
