@@ -128,7 +128,7 @@ row_launcher() {
     run launcher '
         for host in $(busybox cut -d" " -f1 $MUSTER_HOSTFILE); do ssh $host "echo $WORD in \${SLURMD_NODENAME:-\$MUSTER_RANK}"; done
         ' --nodes 2 --gpus "$GANG_GPUS" --launcher
-    logs launcher "$WORD in (0|node1).*$WORD in (1|node2)"
+    logs launcher "$WORD in (0|n1).*$WORD in (1|n2)"
 }
 
 row_sweep() {

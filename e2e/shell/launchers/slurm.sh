@@ -19,7 +19,7 @@ open_home_of_root() {
 [[ $TOOLS != ~root/* ]] || open_home_of_root
 start_all
 join_site 'interval: 2s'
-prints 'step [0-9]+ on node2' launch '"$MUSTER_RSH" "$(sed -n "2s/ .*//p" "$MUSTER_HOSTFILE")" "echo step \$SLURM_STEP_ID on \$SLURMD_NODENAME"'
+prints 'step [0-9]+ on n2' launch '"$MUSTER_RSH" "$(sed -n "2s/ .*//p" "$MUSTER_HOSTFILE")" "echo step \$SLURM_STEP_ID on \$SLURMD_NODENAME"'
 a_failed_command_gives_its_exit_code
 prints 'TCP 0 to 1 +ok' muster doctor --nodes 2 --member campus
 

@@ -49,7 +49,7 @@ pub enum ServerCommand {
     /// Keep an agent or a replica paused during a fault (started by that process)
     #[command(hide = true)]
     Guard(guard::GuardArgs),
-    /// Check a member's GPUs, driver, runtime or network with a small job, and print a report
+    /// Check a member's GPUs, driver, runtime or network with a small job
     Doctor(doctor::DoctorArgs),
     /// Print another system's configuration as objects for the hub
     Import(import::ImportArgs),

@@ -10,12 +10,13 @@ use crate::verbs::jobs::run::options::HubFacts;
 use crate::verbs::jobs::run::repeat::changes;
 
 /// The flags of the first job, and those of its rerun.
-const CASES: [(&str, &str); 19] = [
+const CASES: [(&str, &str); 20] = [
     ("--gpus A100:8 --cpus 2 --spot=never -e A=$(B)", "--memory 1Gi -e C=$$"),
     ("--gpus A100:8", "--gpus 0"),
     ("--nodes 2..4 --gpus 8", "--nodes 3 --gpus H100:2 --cpus 4"),
     ("--nodes 2 --gpus 4 -e PET_NPROC_PER_NODE=1", "--gpus 8"),
     ("--gpus 4", "--nodes 2..4"),
+    ("--nodes 2", "--nodes 3 --launcher"),
     ("", "--image a --pull-secret b --workdir . --setup make --keep out --no-cache --model m@1 --hub-access"),
     ("", "--volume corpus:/data --volume scratch"),
     ("--image a", "--require-image --queue q --priority p --grace 1m --signal USR1 --hang-timeout 1m"),

@@ -89,6 +89,9 @@ fn rules_are_read_in_order() {
                         demands: Added(
                             Demands {
                                 prefers_amd64: true,
+                                launcher: Added(
+                                    false,
+                                ),
                             },
                         ),
                     },"#]],
@@ -129,6 +132,9 @@ fn rules_are_read_in_order() {
                         demands: Added(
                             Demands {
                                 prefers_amd64: true,
+                                launcher: Added(
+                                    false,
+                                ),
                             },
                         ),
                     },"#]],
@@ -154,6 +160,9 @@ fn rules_are_read_in_order() {
                         demands: Added(
                             Demands {
                                 prefers_amd64: true,
+                                launcher: Added(
+                                    false,
+                                ),
                             },
                         ),
                     },"#]],

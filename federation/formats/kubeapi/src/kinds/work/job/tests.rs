@@ -130,6 +130,9 @@ fn a_gpu_job_is_read() {
                         demands: Added(
                             Demands {
                                 prefers_amd64: true,
+                                launcher: Added(
+                                    false,
+                                ),
                             },
                         ),
                     },
@@ -185,6 +188,9 @@ fn a_job_without_parallelism_of_its_own_is_one_pod() {
                         demands: Added(
                             Demands {
                                 prefers_amd64: true,
+                                launcher: Added(
+                                    false,
+                                ),
                             },
                         ),
                     },
