@@ -77,7 +77,7 @@ gangs_get_the_devices() {
 # The hosts all have a Docker bridge with the same address, which MPI must not use.
 only_whole_nodes_get_the_hosts_network() {
     local flags mpi number
-    change_entry 'gangNetwork: {resources: {rdma/ib: 1}, hostNetwork: true, env: {GLOO_SOCKET_IFNAME: eth1}}'
+    change_entry 'gangNetwork: {resources: {rdma/ib: 1}, hostNetwork: true, env: {GLOO_SOCKET_IFNAME: eth1, UCX_NET_DEVICES: eth1}}'
     prints '100\.96\..*100\.96\.' launch 'cat $MUSTER_HOSTFILE'
     refuses 'both have the host name "ubuntu"' muster run "${PLACE[@]}" --nodes 2 --gpus 8 --launcher -- true
     for number in "${MACHINES[@]}"; do
