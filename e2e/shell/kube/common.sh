@@ -76,7 +76,7 @@ apiVersion: v1
 kind: Node
 metadata:
   name: $1
-  labels: {pool: $2, kubernetes.io/hostname: $1, nvidia.com/gpu.product: NVIDIA-L4}
+  labels: {pool: $2, kubernetes.io/hostname: $1, topology.kubernetes.io/zone: a, nvidia.com/gpu.product: NVIDIA-L4}
   annotations: {kwok.x-k8s.io/node: fake}
 status: {capacity: $has, allocatable: $has}
 END

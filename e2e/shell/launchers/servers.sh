@@ -91,7 +91,7 @@ only_whole_nodes_get_the_hosts_network() {
             muster run --nodes 2 --gpus 8 --launcher --workdir . -- sh -c "cat \$MUSTER_HOSTFILE; mpirun -n 2 $flags python train.py"
     done
     prints 'rank 1 of 2' with_program mpi_sum launchers-environments/openmpi4 muster run --nodes 2 --gpus 8 --launcher --workdir . -- \
-        mpirun --map-by ppr:1:node --mca btl_tcp_if_exclude lo,docker0,muster0,muster-vxlan python train.py
+        mpirun --map-by ppr:1:node --mca btl_tcp_if_exclude lo,host0,docker0,muster0,muster-vxlan python train.py
     prints 'rank 1 of 2: sum 3' with_program torch_sum training-environment muster run --nodes 2 --gpus 8 --workdir . -- python train.py
 }
 
