@@ -44,7 +44,8 @@ pub struct PluginOptions {
 
 /// Runs until the kubelet restarts, which removes the sockets of all plugins.
 pub async fn run(options: &PluginOptions) -> anyhow::Result<()> {
-    let (kubelet, socket) = (options.folder.join(KUBELET), options.folder.join(socket_of(&options.resource)));
+    let kubelet = options.folder.join(KUBELET);
+    let socket = options.folder.join(socket_of(&options.resource));
     until_listening(&kubelet).await;
     if socket.exists() {
         std::fs::remove_file(&socket).context("the socket of an earlier plugin")?;

@@ -45,7 +45,9 @@ impl GangNetwork {
         (!resources.is_empty()).then_some(line)
     }
 
-    /// Changes the template of a gang's pod with GPUs. Its own values stay. Returns warnings about what it cannot get.
+    /// Adds the network to the template of a gang's pod with GPUs. Returns a warning for each setting that the pod misses.
+    ///
+    /// Values that the template already has are kept.
     pub(crate) fn give(&self, pod: &mut PodSpec, node: &NodeView) -> Result<Vec<String>, BackendError> {
         let share = Share {
             gpus: pod.identity.gpus.len() as u64,

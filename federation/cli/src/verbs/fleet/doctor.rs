@@ -69,7 +69,8 @@ pub async fn run(args: DoctorArgs) -> anyhow::Result<Exit> {
 
 async fn examine(args: &DoctorArgs) -> anyhow::Result<Vec<Finding>> {
     if let Some(nodes) = args.nodes {
-        let (member, image) = (args.member.as_deref(), args.image.as_deref());
+        let member = args.member.as_deref();
+        let image = args.image.as_deref();
         let hub = HubArgs::at(args.kubeconfig.clone(), args.namespace.clone());
         return Box::pin(network::Check { nodes, member, gpus: args.gpus, image, hub }.run()).await;
     }

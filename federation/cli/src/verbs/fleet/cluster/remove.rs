@@ -28,7 +28,7 @@ const CLEAN_UP_AGAIN: Duration = Duration::from_secs(2);
 
 #[derive(Args)]
 pub(super) struct RemoveArgs {
-    /// Remove only these hosts of a member that --as-cluster has made, or what a failed join has left on them
+    /// Remove only these hosts of an --as-cluster member; this also cleans up after a failed join
     #[arg(long = "ssh", value_name = "HOST", num_args = 1..)]
     hosts: Vec<String>,
     /// Remove it even if it cannot be cleaned up; its data then stays there

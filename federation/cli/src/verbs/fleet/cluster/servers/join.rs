@@ -131,7 +131,7 @@ impl Servers<'_> {
         Ok(Exit::Done)
     }
 
-    /// Adds what the hosts provide. The first host fills in its address.
+    /// Returns the entry with the fence and the cache of these hosts. The first host fills in the fence's address.
     fn complete_entry(&self) -> Result<Value, Failure> {
         let default = MemberEntry::in_cluster(self.name, HELPER_IMAGE);
         if self.entry.as_ref().is_some_and(|entry| entry.fence.is_some()) {

@@ -56,7 +56,7 @@ impl Removal<'_> {
         Ok(hosts.len() == named.len() && hosts.iter().all(|host| self.is_among(host, named)))
     }
 
-    /// Removes some hosts of a member, or what a failed join has left on them.
+    /// Removes some hosts of a member. If the hub has no such member, it deletes the leftovers of a failed join.
     pub async fn remove_some(&self, named: &[String], yes: bool) -> anyhow::Result<()> {
         let Some(cluster) = find_cluster(self.api, self.member).await? else {
             return self.remove_without_member(named, yes).await;
@@ -78,8 +78,10 @@ impl Removal<'_> {
         bars.suspend(|| ask::sure(&question, yes))?;
 
         // All are cordoned first, so that no job moves to a host that is next.
-        for server in servers.iter().filter(|_| !self.force) {
-            self.cordon(&server.node).await?;
+        if !self.force {
+            for server in &servers {
+                self.cordon(&server.node).await?;
+            }
         }
         let mut results = Vec::new();
         for server in &servers {
