@@ -67,6 +67,9 @@ pub struct Explanation {
     pub hardware_faults: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_hang: Option<Hang>,
+    /// A sentence on the MultiKueue manager that sent the job.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub origin: Option<String>,
 }
 
 /// The evidence of a job's last hang.

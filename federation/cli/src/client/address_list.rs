@@ -129,7 +129,7 @@ pub fn with_replicas(mut kubeconfig: Value, replicas: &[String]) -> Value {
 
 /// Returns the server, followed by the replicas that its client may dial. A remote hub's loopback is not the client's.
 pub(super) fn usable<'a>(server: &str, replicas: impl Iterator<Item = &'a str>) -> Vec<String> {
-    let is_hub_local = host_of(server).is_some_and(|host| is_local(&host));
+    let is_hub_local = is_local_address(server);
     let mut addresses = vec![server.to_owned()];
     for replica in replicas {
         let may_dial = host_of(replica).is_some_and(|host| is_hub_local || !is_local(&host));
@@ -143,6 +143,11 @@ pub(super) fn usable<'a>(server: &str, replicas: impl Iterator<Item = &'a str>) 
 fn host_of(address: &str) -> Option<String> {
     let url = reqwest::Url::parse(address).ok().filter(|url| url.scheme() == "https")?;
     Some(url.host_str()?.trim_matches(['[', ']']).to_owned())
+}
+
+/// Whether an address leads to the machine of whoever dials it.
+pub fn is_local_address(address: &str) -> bool {
+    host_of(address).is_some_and(|host| is_local(&host))
 }
 
 fn is_local(host: &str) -> bool {

@@ -11,7 +11,7 @@ mod repeat;
 mod replicas;
 mod ways;
 
-pub use address_list::{AddressList, with_replicas};
+pub use address_list::{AddressList, is_local_address, with_replicas};
 pub use exchange::is_unavailable;
 pub use http::{Api, Reply, collect};
 pub use kubeconfig::{Kubeconfig, Target};

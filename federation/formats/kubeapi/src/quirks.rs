@@ -60,7 +60,7 @@ pub struct Quirks {
     pub built_in: fn() -> Vec<Value>,
     /// Reads a selectable field of an object with typed state, without rendering the object.
     pub typed_field: Option<TypedField>,
-    /// If set, objects are not stored, but derived from jobs.
+    /// If set, the kind has objects that are derived from jobs, besides the stored ones.
     pub view_of_job: Option<JobView>,
     pub runtime: Option<RuntimeCopy>,
     /// Returns the jobs that a reconciler creates for an object. Jobs that differ only in their names count once.

@@ -1,7 +1,7 @@
 //! The steps of admission, in their order.
 
 use muster_core::State;
-use muster_kubeapi::kinds::{StoredKind, queue_name};
+use muster_kubeapi::kinds::{StoredKind, dispatch, queue_name};
 use muster_model::{Key, Kind, Object, kinds};
 use serde_json::Value;
 
@@ -9,8 +9,8 @@ use crate::candidate::Candidate;
 use crate::verdict::{Accepted, Effects, Refusal, Verdict};
 use crate::write::{Author, Base, User, Write};
 use crate::{
-    defaults, files, levels, limits, pod_security, policies, queues, reruns, retries, retry_series,
-    validation,
+    defaults, dispatched, files, levels, limits, pod_security, policies, queues, reruns, retries,
+    retry_series, validation,
 };
 
 /// Decides on a write in one state of the hub.
@@ -37,6 +37,7 @@ fn steps(
     limits::check(state, &mut new)?;
     let Author::User(user) = author else { return Ok(new.accept(author)) };
 
+    dispatched::check_runtime(state, &new)?;
     new.expand(state);
     limits::check_children(state, &mut new)?;
     pod_security::check(state, user, &new, effects)?;
@@ -80,6 +81,7 @@ pub fn needs_newest_state(state: &State, write: &Write<'_>) -> bool {
     quirks.child_jobs.is_some()
         || quirks.runtime.is_some()
         || awaits_first_queue
+        || dispatch::named_workload(object).is_some()
         || retries::origin(write).is_some()
         || reruns::origin(write).is_some()
         || policies::is_definition(key)

@@ -10,11 +10,11 @@ use muster_kubeapi::refusal::invalid;
 use muster_model::{Key, Object, kinds};
 use serde_json::{Value, json};
 
-use crate::inference;
 use crate::metadata::meta_of;
 use crate::namespace::{complete_child, label, resume, set_container_defaults, set_uid};
 use crate::verdict::Refusal;
 use crate::write::{Author, Base, Write};
+use crate::{dispatched, inference};
 
 /// The JSON pointer to the models of a Deployment's replicas.
 pub const TEMPLATE_MODELS: &str = "/spec/template/metadata/annotations/muster.sh~1models";
@@ -29,12 +29,12 @@ pub fn complete(
     write: &mut Write<'_>,
 ) -> Result<Option<Warning>, Refusal> {
     let Write { kind, key, object, base, .. } = write;
-    if let Author::Hub = author {
+    let Author::User(user) = author else {
         if let Base::New { uid, .. } = base {
             complete_child(state, kind, &key.namespace, *uid, object);
         }
         return Ok(None);
-    }
+    };
     pin_models(state, kind, &key.namespace, object)?;
     crate::pipeline_steps::check_settings(state, object)?;
     let (caveat, old) = match base {
@@ -43,7 +43,10 @@ pub fn complete(
             set_uid(object, *uid);
             crate::pipeline_steps::mark_run(object);
             set_container_defaults(state, kind, &key.namespace, object);
-            resume(state, kind, &key.namespace, object);
+            let is_dispatched = dispatched::adopt(state, user, kind, key, object)?;
+            if !is_dispatched {
+                resume(state, kind, &key.namespace, object);
+            }
             canonicalize(&kind.resource, object);
             label(state, kind, &key.namespace, object);
             (None, None)

@@ -24,6 +24,7 @@ use muster_model::{
 use muster_placement::{PoolDemand, Rejected, View};
 
 use self::outlook::price_news;
+pub(crate) use self::outlook::would_grow;
 use crate::config::Config;
 use crate::input::Outcome;
 use crate::outbox::{Outbox, Purpose};

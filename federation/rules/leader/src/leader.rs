@@ -3,6 +3,7 @@
 mod drift_alarms;
 mod hello;
 mod liveness;
+mod renting;
 mod transfers;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use muster_model::{
-    BurstPoolSpec, Capability, Cluster, ClusterStatus, Job, JobSpec, Key, MicroUsd, Nodes, PodClaim,
-    PoolLessons, PriceClass, SpreadOver, TimeMs,
+    BurstPool, BurstPoolSpec, Capability, Cluster, ClusterStatus, Job, JobSpec, Key, MicroUsd, Nodes,
+    PodClaim, PoolLessons, PriceClass, SpreadOver, TimeMs,
 };
 use muster_quota::{Choice, Pods, ResourceQuotas, Usage};
 
@@ -182,7 +182,7 @@ impl Packing<'_> {
             return;
         }
         // A job with a deadline cannot wait for a busy member. Its offer shows that the pool's price is due.
-        let homeless = demand.is_paced() || !self.has_home(&demand);
+        let homeless = demand.is_paced() || !has_home(self.view, &demand, self.now);
         for position in class.jobs.keys().map(|position| &**position) {
             let spread = self.view.spread_job(&position.job).and_then(|object| object.job());
             if spread.is_some_and(Job::is_live) && demand.options.spread == Some(SpreadOver::Cluster) {
@@ -267,14 +267,6 @@ impl Packing<'_> {
         None
     }
 
-    /// Whether an existing member could ever hold such a job.
-    fn has_home(&self, demand: &Demand) -> bool {
-        let stays = |member: &Member| !member.cluster().status.draining;
-        self.view
-            .members()
-            .any(|(_, member)| stays(member) && could_hold(self.view, demand, member, self.now).is_ok())
-    }
-
     /// Whether such a job lacks only its data, which is on its way to a member with room.
     fn awaits_prefetch(&self, demand: &Demand) -> bool {
         let targets = demand.datasets.iter().flat_map(NeededData::prefetch_targets);
@@ -286,6 +278,37 @@ impl Packing<'_> {
                 .any(|offer| room(demand, offer, member, &Typical::default(), &BTreeSet::new()).is_ok())
         })
     }
+}
+
+/// Whether an existing member could ever hold such a job.
+fn has_home(view: &View, demand: &Demand, now: TimeMs) -> bool {
+    let stays = |member: &Member| !member.cluster().status.draining;
+    view.members().any(|(_, member)| stays(member) && could_hold(view, demand, member, now).is_ok())
+}
+
+/// Returns the demand that one job would cause if it waited alone. `None` if it does not fit the pool's next member.
+pub fn demand_of_job(
+    view: &View,
+    pool: &BurstPool,
+    namespace: &str,
+    spec: &Arc<JobSpec>,
+    now: TimeMs,
+) -> Option<PoolDemand> {
+    let lessons = &pool.status.lessons;
+    if lessons.objection(kind_of(namespace, spec)).is_some() {
+        return None;
+    }
+    let host = pool.spec.host.0.as_ref().and_then(|host| view.member(host));
+    let largest = if pool.spec.is_autoscaled() { &pool.spec.with_nodes(pool.spec.max) } else { &pool.spec };
+    let candidate = Member::of_pool(largest, host, now).with_lessons(lessons);
+    let demand = resolve(view, namespace, spec).ok()?;
+    could_hold(view, &demand, &candidate, now).ok()?;
+    Some(PoolDemand {
+        jobs: 1,
+        homeless: u64::from(!has_home(view, &demand, now)),
+        wait_cost_per_hour: demand.wait_cost_per_hour,
+        ..PoolDemand::default()
+    })
 }
 
 /// Returns the first pool of Terraform whose next member is expected to hold such a job.

@@ -27,7 +27,7 @@ mod report;
 mod request;
 
 pub use burst::misfits::{unplaced_misfits, unstarted_misfits};
-pub use burst::{PoolDemand, pool_demand, pool_price};
+pub use burst::{PoolDemand, demand_of_job, pool_demand, pool_price};
 pub use cycle::explain::{explain, explain_job, explain_queue, summarize_job};
 pub use cycle::graph::PlannedGraph;
 pub use cycle::plan;

@@ -23,6 +23,7 @@ mod groups;
 mod health_checks;
 mod inference;
 pub mod lineage;
+pub mod managers;
 mod pipelines;
 pub mod provenance;
 mod reconciler;

@@ -130,7 +130,7 @@ pub mod kinds {
     pub const LOCAL_QUEUE: &str = "localqueues.kueue.x-k8s.io";
     /// `kueue.x-k8s.io WorkloadPriorityClass`: a priority of jobs.
     pub const WORKLOAD_CLASS: &str = "workloadpriorityclasses.kueue.x-k8s.io";
-    /// `kueue.x-k8s.io Workload`: a view of a job in a queue; never stored.
+    /// `kueue.x-k8s.io Workload`: a view of a job in a queue. Only those that a MultiKueue manager creates are stored.
     pub const WORKLOAD: &str = "workloads.kueue.x-k8s.io";
     /// `scheduling.k8s.io PriorityClass`: a priority of pods and their jobs.
     pub const PRIORITY_CLASS: &str = "priorityclasses.scheduling.k8s.io";

@@ -8,7 +8,7 @@ mod needs;
 pub use self::needs::{agent_level_of, level_of, level_of_fault};
 
 /// The highest level that this version supports. An entry that needs more stops the replica.
-pub const FEATURE_LEVEL: u32 = 74;
+pub const FEATURE_LEVEL: u32 = 75;
 
 /// Members whose clocks drift get a condition.
 pub const DRIFT_ALARMS: u32 = 1;
@@ -197,3 +197,5 @@ pub const VOLUMES: u32 = 72;
 pub const FREED_GPUS: u32 = 73;
 /// A gang's first pod runs a launcher, which starts the processes of the others.
 pub const LAUNCHERS: u32 = 74;
+/// The Workloads of MultiKueue's managers are stored, and own the jobs that name them.
+pub const MANAGERS: u32 = 75;

@@ -120,6 +120,8 @@ pub const MLFLOW_URI: &str = "muster.sh/mlflow-uri";
 pub const MLFLOW_SECRET: &str = "muster.sh/mlflow-secret";
 /// The team's cost of one hour of waiting.
 pub const WAIT_COST_PER_HOUR: &str = "muster.sh/wait-cost-per-hour";
+/// How long a job from the team's own cluster waits for a place before the hub hands it back.
+pub const HAND_BACK_AFTER: &str = "muster.sh/hand-back-after";
 /// The cache of runs from Kubeflow's client: `Digest`, `Tag` or `Never`.
 pub const PIPELINE_CACHE: &str = "muster.sh/pipeline-cache";
 /// The Secret with which runs from Kubeflow's client read buckets.
@@ -160,6 +162,10 @@ pub const OWN_SECRET: &str = "muster.sh/own-secret";
 pub const CONTAINER_DEFAULTS: &str = "muster.sh/container-defaults";
 /// Marks a job that was created suspended, for its queue to resume.
 pub const RESUMED_BY_QUEUE: &str = "muster.sh/resumed-by-queue";
+/// Marks a suspended job that goes back to its MultiKueue manager.
+pub const HANDED_BACK: &str = "muster.sh/handed-back";
+/// Marks a finished job that its MultiKueue manager has deleted, and that the hub keeps for its logs and outputs.
+pub const LEFT_BY_MANAGER: &str = "muster.sh/left-by-manager";
 /// The command that created a Pod, if its labels do not show that.
 pub const CREATED_BY: &str = "muster.sh/created-by";
 /// The member that a health check's Job examines.

@@ -1,5 +1,8 @@
 //! `muster team`: gives a team a namespace, by ordinary roles and bindings.
 
+mod connect;
+mod manifests;
+
 use clap::{Args, Subcommand};
 use http::{Method, StatusCode};
 use muster_api::url::escape;
@@ -31,6 +34,9 @@ enum TeamCommand {
     Add(AddArgs),
     /// Take users out of a team's bindings; users in the team's group keep their rights
     Remove(MembersArgs),
+    /// Let the Kueue in a team's own cluster send jobs here, and print the objects to apply there
+    #[command(after_help = "It covers --namespace, or else all namespaces of the team.")]
+    Connect(connect::ConnectArgs),
 }
 
 #[derive(Args)]
@@ -67,6 +73,7 @@ pub async fn run(args: TeamArgs) -> anyhow::Result<Exit> {
     match args.command {
         TeamCommand::Add(args) => add(args).await?,
         TeamCommand::Remove(args) => remove(args).await?,
+        TeamCommand::Connect(args) => connect::run(args).await?,
     }
     Ok(Exit::Done)
 }

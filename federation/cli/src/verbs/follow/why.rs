@@ -34,7 +34,7 @@ pub struct WhyArgs {
 /// Fetches the explanation from the leader and prints it.
 pub async fn run(args: WhyArgs) -> anyhow::Result<Exit> {
     let api = args.hub.api()?;
-    let job = JobName::parse(&args.job, &api.namespace);
+    let job = JobName::parse(args.job.strip_prefix("workload/").unwrap_or(&args.job), &api.namespace);
     // Without a kind, the hub takes the first that has a job of this name.
     let query = WorkKind::given_in(&args.job).map(WorkKind::query).unwrap_or_default();
     let asked = api.call(&routes::EXPLAIN_JOB).name(&job.namespace).name(&job.name).query(query).ask().await;
@@ -128,6 +128,7 @@ fn render(answer: &Explanation, paint: Paint) -> String {
 
 fn facts(answer: &Explanation, paint: Paint) -> Vec<(&'static str, String)> {
     let mut facts = standing::facts(answer.queue.as_ref());
+    facts.extend(answer.origin.as_deref().map(|origin| ("Origin", harmless(origin))));
     facts.extend(answer.evicted.as_deref().map(|cause| ("Evicted", harmless(cause))));
     if let Some(position) = answer.position {
         let ahead = match position {

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use muster_model::kinds;
 use serde_json::{Value, json};
 
 use super::rule::{Rule, texts};
@@ -130,6 +131,7 @@ fn defaults() -> Vec<Value> {
         role("muster:fleet-viewer", &view_fleet()),
         role("muster:operator", &[view(), view_fleet(), operate()].concat()),
         role("muster:auditor", &audit),
+        role("muster:manager", &dispatch()),
         role("muster:gateway", &[Rule::new("serve", "muster.sh", "gateways")]),
     ]
 }
@@ -166,6 +168,20 @@ fn submit() -> Vec<Rule> {
         Rule::new("plan", "batch", "jobs"),
         Rule::new("patch update", "kueue.x-k8s.io", "workloads"),
     ]);
+    rules
+}
+
+/// The rights of a MultiKueue manager.
+fn dispatch() -> Vec<Rule> {
+    let verbs = format!("{READ} create delete");
+    let jobs = kinds::WORK.iter().map(|(kind, ..)| *kind).chain([kinds::LEADER_WORKER_SET]);
+    let mut rules = Vec::new();
+    for kind in jobs {
+        let (resource, group) = kind.split_once('.').unwrap_or((kind, ""));
+        rules.push(Rule::new(&verbs, group, resource));
+    }
+    rules.push(Rule::new(&format!("{verbs} patch update"), "kueue.x-k8s.io", "workloads"));
+    rules.push(Rule::new("get patch update", "kueue.x-k8s.io", "workloads/status"));
     rules
 }
 

@@ -26,7 +26,7 @@ pub struct Grant {
 pub struct Grants(pub(super) Vec<Grant>);
 
 /// Selects the objects on which a user holds one verb, for reports that span namespaces.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Visibility(Vec<(String, Rule)>);
 
 impl Grant {

@@ -62,8 +62,9 @@ pub use fleet::cluster::{
     HealthCheck, Occasion, cluster_document, complete_labels, joined_document, redeclare,
 };
 pub use fleet::node::{node_cells, node_of};
+pub use kueue::dispatch;
 pub use kueue::labels::{ignored_minimum, label_with_queue, queue_name, resume_for_queue};
-pub use kueue::workload::workload_of;
+pub use kueue::workload::{listed_workload, workload_of};
 pub use limits::rules::NamespaceRules;
 pub use pods::bare_pod::{bare_pod_cells, bare_pod_into};
 pub use pods::pod::{pod_cells, pod_into};
@@ -86,7 +87,7 @@ pub use stored::render;
 pub use stored::reread::reread;
 pub use stored::rows::Rows;
 pub use stored::select::{annotation, labels, selects};
-pub use stored::team_settings::mlflow_uri;
+pub use stored::team_settings::{hand_back_after, mlflow_uri};
 pub use stored::volumes::checkpoint_on_volume;
 pub use stored::warning::Warning;
 pub use stored::written_status::written_status;

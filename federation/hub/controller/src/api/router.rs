@@ -20,19 +20,19 @@ use muster_api::sessions::REPLICAS_HEADER;
 use muster_files::PACK_BYTES_MAX;
 use muster_kubeapi::access::{Action, Freshness};
 use muster_kubeapi::path::{self, Request, Route};
-use muster_kubeapi::resource::Verb;
+use muster_kubeapi::resource::{READ_VERBS, Verb};
 use muster_kubeapi::status::{Reason, Status};
 use muster_strangers::Visitor;
 use tracing::Instrument;
 
 use super::access::permit::{Need, Permit, guard, permit};
-use super::access::{expiry, reviews, session};
+use super::access::{expiry, managers, reviews, session};
 use super::http::call::{Call, read_body};
 use super::http::gate::Pool;
 use super::http::respond::{self, Answered};
 use super::http::state::{Api, ApiState};
 use super::http::{refusal, unread_body};
-use super::objects::{apply, delete, discover, members, read, scale, workloads, write};
+use super::objects::{apply, delete, discover, dispatched, members, read, scale, workloads, write};
 use super::own::replica_set::{self, SetVerb};
 use super::own::{needs, terraform, verbs};
 use super::pods::{nodes, serve};
@@ -154,6 +154,9 @@ impl Target {
             // The list is always empty, and clients need it to apply or prune other kinds.
             Target::Api(Route::Resource(request)) if request.resource.quirks.never_stored.is_some() => {
                 Need::Login(Action::of_request(request))
+            }
+            Target::Api(Route::Resource(request)) if managers::spans_namespaces(request) => {
+                Need::Spanning(Action::of_request(request))
             }
             Target::Api(Route::Resource(request)) => Need::Right(Action::of_request(request)),
             Target::Api(Route::Other) => Need::Right(on_path(parts)),
@@ -329,6 +332,23 @@ async fn dispatch(call: &Call, target: &Target, body: &Bytes) -> Answered {
 }
 
 async fn resource(call: &Call, request: &Request, body: &Bytes) -> Answered {
+    if request.name.is_some()
+        && managers::is_limited(call, request)
+        && let Some(response) = Box::pin(dispatched::by_name(call, request, body)).await?
+    {
+        return Ok(response);
+    }
+    let answered = by_kind(call, request, body).await;
+    if let Err(refusal) = &answered
+        && request.verb == Verb::Create
+        && request.name.is_none()
+    {
+        Box::pin(dispatched::report_refusal(call, request, body, refusal)).await;
+    }
+    answered
+}
+
+async fn by_kind(call: &Call, request: &Request, body: &Bytes) -> Answered {
     if reviews::are_reviews(request.resource) {
         return Box::pin(reviews::answer(call, request, body)).await;
     }
@@ -353,15 +373,15 @@ async fn resource(call: &Call, request: &Request, body: &Bytes) -> Answered {
         "CertificateSigningRequest" => signing_requests::complete(call, object),
         _ => Ok(()),
     };
+    if request.resource.kind == "Workload" && !READ_VERBS.contains(&request.verb) {
+        return Box::pin(workloads::write(call, request, body)).await;
+    }
     match request.verb {
         Verb::Get => Box::pin(read::get(call, request)).await,
         Verb::List => Box::pin(read::list(call, request)).await,
         Verb::Watch => Box::pin(stream::stored(call, request)).await,
         Verb::Create => {
             Box::pin(reply::to(call, request, write::create(call, request, body, complete))).await
-        }
-        Verb::Update | Verb::Patch if request.resource.kind == "Workload" => {
-            Box::pin(workloads::update(call, request, body)).await
         }
         Verb::Update => Box::pin(reply::to(call, request, write::update(call, request, body))).await,
         Verb::Patch if apply::is_asked(call, request) => {

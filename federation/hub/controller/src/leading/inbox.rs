@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use muster_chaos_plan::PlanError;
 use muster_kubeapi::access::Visibility;
-use muster_leader::{DayPlan, LeaseTimes, PoolOutlook, SessionId};
+use muster_leader::{DayPlan, Leader, LeaseTimes, PoolOutlook, SessionId};
 use muster_model::{JobSpec, Key, MemberName, ToHub};
 use muster_placement::{Memory, PlacementReport};
 use muster_views::Viewer;
@@ -12,6 +12,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
 use super::waiting::Waiting;
+use crate::clock::monotonic;
 use crate::identity::peer::MemberCertificate;
 use crate::members::{HandshakeSlot, SessionOutbox};
 
@@ -36,6 +37,8 @@ pub enum JobQuery {
     Stored(Key),
     /// A job that need not be stored, planned as if it were next. The events create the datasets of its inputs.
     Planned(Key, Arc<JobSpec>, Vec<muster_model::Event>),
+    /// A job that a MultiKueue manager offers. The answer also says whether machines would be rented for it.
+    Offered(Key, Arc<JobSpec>),
 }
 
 /// The leader's explanation of a job.
@@ -44,6 +47,29 @@ pub struct Explained {
     pub report: PlacementReport,
     /// The 1-based queue position, if the job is waiting.
     pub position: Option<u64>,
+    /// Whether a burst pool would add machines for an offered job.
+    pub would_rent: bool,
+}
+
+impl JobQuery {
+    /// Returns `None` for a stored job that is gone.
+    pub(super) fn answer(self, leader: &Leader) -> Option<Explained> {
+        match self {
+            JobQuery::Stored(key) => {
+                let report = leader.explain_stored(&key, monotonic())?;
+                Some(Explained { report, position: leader.position(&key), would_rent: false })
+            }
+            JobQuery::Planned(key, spec, inputs) => {
+                let report = leader.explain_with(&inputs, &key, &spec, monotonic());
+                Some(Explained { report, position: None, would_rent: false })
+            }
+            JobQuery::Offered(key, spec) => {
+                let report = leader.explain(&key, &spec, monotonic());
+                let would_rent = leader.would_rent(&report, &spec);
+                Some(Explained { report, position: None, would_rent })
+            }
+        }
+    }
 }
 
 /// A message to the leader task.

@@ -21,7 +21,7 @@ use muster_proto::log;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::inbox::{Explained, JobQuery, LeaderInbox, Message, Opened, Taken};
+use super::inbox::{LeaderInbox, Message, Opened, Taken};
 use super::waiting::{Filter, Waiting};
 use crate::blocking;
 use crate::chaos::{self, Prober};
@@ -305,7 +305,7 @@ impl Task {
             }
             Message::Explain { query, reply } => {
                 self.catch_up();
-                let explained = self.leader.as_ref().and_then(|reign| explain(&reign.leader, query));
+                let explained = self.leader.as_ref().and_then(|reign| query.answer(&reign.leader));
                 let _ = reply.send(explained);
             }
             Message::Pool { pool, reply } => {
@@ -461,18 +461,6 @@ async fn propose_in_order(
             };
             let _ = ended.send(Ended::Proposal { id, outcome, reign });
         });
-    }
-}
-
-fn explain(leader: &Leader, query: JobQuery) -> Option<Explained> {
-    match query {
-        JobQuery::Stored(key) => {
-            let report = leader.explain_stored(&key, monotonic())?;
-            Some(Explained { report, position: leader.position(&key) })
-        }
-        JobQuery::Planned(key, spec, inputs) => {
-            Some(Explained { report: leader.explain_with(&inputs, &key, &spec, monotonic()), position: None })
-        }
     }
 }
 

@@ -48,6 +48,7 @@ use crate::upkeep::backups::back_up;
 use crate::upkeep::claims::resolve_claims;
 use crate::upkeep::clocks::compare_clocks;
 use crate::upkeep::credential_refresh::CredentialRefresh;
+use crate::upkeep::dispatch::dispatch;
 use crate::upkeep::fetches::fetch_models;
 use crate::upkeep::gatherings::gather_outputs;
 use crate::upkeep::history_fetch::keep_whole;
@@ -300,6 +301,8 @@ impl Edges {
             certificates: certificates.clone(),
         };
         let leader = leading::start(parts, cancel.clone());
+        let planner = leader.clone();
+        hub.spawn_duty(cancel, move |hub| dispatch(hub, planner.clone()));
         let denials = Arc::<Denials>::default();
         tokio::spawn(Arc::clone(&denials).commit(hub.clone(), cancel.clone()));
         let state = ApiState {

@@ -7,6 +7,7 @@ pub mod backups;
 pub mod claims;
 pub mod clocks;
 pub mod credential_refresh;
+pub mod dispatch;
 mod errands;
 pub mod fetches;
 pub mod gatherings;

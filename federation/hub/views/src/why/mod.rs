@@ -4,6 +4,7 @@ mod checkpoints;
 mod dependencies;
 mod evidence;
 mod failure;
+pub mod origin;
 pub(crate) mod progress;
 
 use muster_api::jobs::{self, ClusterReason, Explanation, PodProblem};
@@ -117,6 +118,7 @@ fn stored_facts(
         hardware_faults: Some(job.fault_counts().hardware).filter(|count| *count > 0),
         last_hang: last_hang(job, observed.shows_logs),
         first_failure: if is_failed_gang(job) { evidence::first_failure(&observed.pods) } else { None },
+        origin: origin::of_job(state, object),
         ..Explanation::default()
     }
 }

@@ -392,8 +392,14 @@ fn check_precondition(object: &Object, precondition: Precondition) -> Result<(),
 
 /// Whether a change of the document starts a new generation. A status that names the observed generation must not.
 fn body_changed(old: &Object, new: &Object) -> bool {
-    let owners = [kinds::DEPLOYMENT, kinds::REPLICA_SET, kinds::INFERENCE_SERVICE, kinds::DISRUPTION_BUDGET];
-    if !owners.iter().chain(&kinds::PIPELINES).any(|kind| new.key.is(kind)) {
+    let with_status = [
+        kinds::DEPLOYMENT,
+        kinds::REPLICA_SET,
+        kinds::INFERENCE_SERVICE,
+        kinds::DISRUPTION_BUDGET,
+        kinds::WORKLOAD,
+    ];
+    if !with_status.iter().chain(&kinds::PIPELINES).any(|kind| new.key.is(kind)) {
         return old.document.body != new.document.body;
     }
     let without_status = |object: &Object| {

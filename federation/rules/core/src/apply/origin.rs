@@ -8,7 +8,11 @@ use super::Step;
 
 impl Step<'_> {
     /// The creator pays for an object's runs. A job that the hub makes, as for a CronJob, inherits the creator of its owner.
+    /// A Workload belongs to the manager that created it.
     pub(super) fn creator_of(&self, put: &Put) -> Creator {
+        if put.key.is(kinds::WORKLOAD) {
+            return Creator(Some(put.principal.clone()));
+        }
         if !causes_runs(put) || self.state.feature_level < level::LIVE_COSTS {
             return Creator(None);
         }

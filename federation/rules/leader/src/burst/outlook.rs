@@ -1,7 +1,12 @@
 //! Decides whether a pool wants one more member, and says why.
 
-use muster_model::{BurstPool, DurationMs, MicroUsd, Object, PoolCondition, PoolConditionKind, TimeMs};
-use muster_placement::{PoolDemand, Rejected, View, pool_demand, pool_price};
+use std::sync::Arc;
+
+use muster_core::State;
+use muster_model::{
+    BurstPool, DurationMs, JobSpec, Key, MicroUsd, Object, PoolCondition, PoolConditionKind, TimeMs,
+};
+use muster_placement::{PoolDemand, Rejected, View, demand_of_job, pool_demand, pool_price};
 
 use super::{Look, OVER_CAP, PoolOutlook, Verdict, can_run, host, not_wanted};
 use crate::config::Config;
@@ -17,6 +22,27 @@ pub(super) fn outlook(look: &Look<'_>, view: &View) -> PoolOutlook {
         .or(refused)
         .unwrap_or_else(|| judge(pool, &demand, hourly.clone().unwrap_or_default()));
     PoolOutlook { hourly, demand, verdict }
+}
+
+/// Whether a pool would add machines for one job that waited alone.
+pub(crate) fn would_grow(
+    object: &Object,
+    state: &State,
+    view: &View,
+    job: &Key,
+    spec: &Arc<JobSpec>,
+    now: TimeMs,
+    config: &Config,
+) -> bool {
+    let Some(pool) = object.burst_pool() else { return false };
+    let hourly = pool_price(view, &pool.spec);
+    let refused =
+        refusal(object, pool, &hourly, now, config).or_else(|| host::host_refusal(&pool.spec, state));
+    if refused.is_some() {
+        return false;
+    }
+    let Some(demand) = demand_of_job(view, pool, &job.namespace, spec, now) else { return false };
+    matches!(judge(pool, &demand, hourly.unwrap_or_default()), Verdict::Wanted(_))
 }
 
 /// Returns the lesson that leaves the pool without demand. It outlasts a back-off, so it is the better explanation.

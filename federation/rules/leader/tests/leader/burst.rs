@@ -303,3 +303,17 @@ fn a_member_is_given_up_when_the_price_passes_the_cap_before_it_is_ready() {
     assert!(status.intents[0].failure.as_ref().is_some_and(|why| why.contains("more than spec.priceCap")));
     assert!(status.booked > MicroUsd(0));
 }
+
+#[test]
+fn machines_would_be_rented_only_for_a_job_that_a_pool_would_grow_for() {
+    let would_rent = |gpus: u64, change: fn(&mut BurstPoolSpec)| {
+        let hub = hub(1_000_000, change);
+        let Command::Put(put) = big_job("offered", gpus) else { panic!("a job") };
+        let Spec::Job(spec) = &put.spec else { panic!("a job") };
+        hub.leader.would_rent(&hub.leader.explain(&put.key, spec, TimeMs(hub.at)), spec)
+    };
+    assert!(would_rent(16, |_| {}));
+    assert!(!would_rent(1_000, |_| {}), "no member of the pool holds it");
+    assert!(!would_rent(16, |pool| pool.max = 0));
+    assert!(!would_rent(16, |pool| pool.price_cap = MicroUsd(1)));
+}

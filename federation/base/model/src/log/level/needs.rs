@@ -29,6 +29,7 @@ pub fn level_of(command: &Command) -> u32 {
         Command::Put(put) if put.key.is(kinds::REPLICAS) => REPLICA_CHANGES,
         Command::Put(put) if put.key.is(kinds::GATEWAY) => GATEWAYS,
         Command::Put(put) if put.key.is(kinds::HOLD) => PIPELINE_HOLDS,
+        Command::Put(put) if put.key.is(kinds::WORKLOAD) => MANAGERS,
         Command::Put(put) if kinds::PIPELINES.iter().any(|kind| put.key.is(kind)) => PIPELINES,
         Command::Put(put) if kinds::LANGUAGE_MODELS.iter().any(|kind| put.key.is(kind)) => LANGUAGE_MODELS,
         Command::Put(put) => level_of_spec(&put.spec),

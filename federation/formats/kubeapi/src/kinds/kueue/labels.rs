@@ -11,10 +11,10 @@ use crate::kinds::stored::select::annotation;
 use crate::kinds::template::PodNeeds;
 use crate::resource::Resource;
 
-const QUEUE: &str = "kueue.x-k8s.io/queue-name";
-const CLASS: &str = "kueue.x-k8s.io/priority-class";
+pub const QUEUE: &str = "kueue.x-k8s.io/queue-name";
+pub const CLASS: &str = "kueue.x-k8s.io/priority-class";
 const MAX_RUN_TIME: &str = "kueue.x-k8s.io/max-exec-time-seconds";
-pub(crate) const MIN_PARALLELISM: &str = "kueue.x-k8s.io/job-min-parallelism";
+pub const MIN_PARALLELISM: &str = "kueue.x-k8s.io/job-min-parallelism";
 
 /// Returns the LocalQueue that a job names. Early versions of Kueue used an annotation.
 pub fn queue_name(job: &Value) -> Option<&str> {

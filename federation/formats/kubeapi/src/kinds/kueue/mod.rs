@@ -2,6 +2,7 @@
 
 mod allotment;
 pub(crate) mod cluster_queue;
+pub mod dispatch;
 pub(crate) mod labels;
 pub(crate) mod local_queue;
 pub(crate) mod others;

@@ -1,4 +1,5 @@
 //! `Workload`: a view of a job in a queue. It is rendered from the job and shares its `resourceVersion`.
+//! The Workloads of MultiKueue's managers are stored instead, with their status.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,6 +9,7 @@ use muster_model::{
 };
 use serde_json::{Value, json};
 
+use super::dispatch::{self, Stage};
 use super::labels;
 use super::shape::KUEUE;
 use super::status::condition;
@@ -17,7 +19,7 @@ use crate::kinds::stored::opaque::opaque;
 use crate::kinds::stored::render::{self, show_field};
 use crate::kinds::stored::rows::Rows;
 use crate::quirks::Quirks;
-use crate::resource::{Resource, Verb};
+use crate::resource::{Resource, Subresource, Verb};
 
 pub(crate) static KIND: StoredKind = StoredKind {
     show,
@@ -28,7 +30,8 @@ pub(crate) static KIND: StoredKind = StoredKind {
         singular: "workload",
         short_names: &["kwl", "wl"],
         namespaced: true,
-        verbs: &[Verb::Get, Verb::List, Verb::Patch, Verb::Update, Verb::Watch],
+        verbs: &[Verb::Create, Verb::Delete, Verb::Get, Verb::List, Verb::Patch, Verb::Update, Verb::Watch],
+        subresources: &[Subresource::writable_status("Workload")],
         columns: &[
             NAME,
             text("Queue", "The job's LocalQueue."),
@@ -37,7 +40,8 @@ pub(crate) static KIND: StoredKind = StoredKind {
             AGE,
         ],
         schema: "io.x-k8s.kueue.v1beta2.Workload",
-        quirks: Quirks { view_of_job: Some(workload_of), ..Quirks::NONE },
+        validate: dispatch::validate,
+        quirks: Quirks { view_of_job: Some(workload_of), stores_status: true, ..Quirks::NONE },
         ..KUEUE
     })
 };
@@ -66,6 +70,17 @@ pub fn workload_of(object: &Object) -> Option<Arc<Object>> {
         document: Document { metadata, ..render::document_of(&json!({"spec": spec(object, job, workload)})) },
         status: object.status.clone(),
     }))
+}
+
+/// Returns the Workload that lists show for a job or a stored Workload. A manager's job has none besides its stored one.
+pub fn listed_workload(object: &Arc<Object>) -> Option<Arc<Object>> {
+    if object.key.is(kinds::WORKLOAD) {
+        return Some(Arc::clone(object));
+    }
+    if dispatch::owning_workload(object).is_some() {
+        return None;
+    }
+    workload_of(object)
 }
 
 /// Returns the reason and the message of a job in a queue that has no attempt.
@@ -178,7 +193,9 @@ fn assignments(job: &Job, charge: &Charge) -> Vec<Value> {
 }
 
 fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
-    let Some((job, workload)) = object.job().zip(object.workload()) else { return Vec::new() };
+    let Some((job, workload)) = object.job().zip(object.workload()) else {
+        return stored_cells(object, rows);
+    };
     let state = match job.phase {
         JobPhase::Finished(_) => "Finished",
         JobPhase::Active if job.is_live() => "Admitted",
@@ -192,6 +209,17 @@ fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
         json!(&*workload.queue),
         json!(job.priority),
         json!(state),
+        rows.age(object),
+    ]
+}
+
+fn stored_cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
+    let body = render::body(object);
+    vec![
+        json!(&*object.key.name),
+        json!(body["spec"]["queueName"].as_str().unwrap_or_default()),
+        json!(body["spec"]["priority"].as_i64().unwrap_or_default()),
+        json!(Stage::of(&body["status"]).word()),
         rows.age(object),
     ]
 }

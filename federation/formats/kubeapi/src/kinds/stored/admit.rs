@@ -85,6 +85,7 @@ pub fn admit(kind: &StoredKind, mut object: Value, old: Option<&Value>) -> Resul
     }
     super::resilience::add_to(&mut spec, &object, old, &container_defaults::hang_timeout(&object))?;
     super::dependencies::add_to(&mut spec, &object, old)?;
+    super::retention::add_to(&mut spec, &object);
     if matches!(spec, Spec::Job(_)) {
         check_idle_window(&object, old)?;
     }

@@ -16,6 +16,7 @@ pub(super) mod preview;
 pub mod render;
 pub(super) mod reread;
 mod resilience;
+mod retention;
 pub(super) mod rows;
 pub(super) mod select;
 pub(super) mod team_settings;

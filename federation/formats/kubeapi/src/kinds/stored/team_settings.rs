@@ -1,17 +1,23 @@
-//! The Secrets, the MLflow server and the hang timeout that a Namespace's annotations give to its jobs.
+//! The Secrets, the MLflow server and the timeouts that a Namespace's annotations give to its jobs.
 
-use muster_model::Object;
-use muster_model::annotation::{self, MLFLOW_SECRET};
+use muster_model::annotation::{self, HAND_BACK_AFTER, MLFLOW_SECRET};
+use muster_model::{DurationMs, Object};
 use serde_json::{Map, Value, json};
 
 use super::select::annotation;
 use crate::field::FieldError;
 use crate::kinds::fields::at::At;
+use crate::kinds::fields::scalar;
 use crate::validate::names;
 
 /// Returns the address of a namespace's MLflow server.
 pub fn mlflow_uri(namespace: &Object) -> Option<String> {
     setting(namespace, annotation::MLFLOW_URI)
+}
+
+/// Returns the time for which the jobs of a MultiKueue manager wait for a place, if the namespace names one.
+pub fn hand_back_after(namespace: &Object) -> Option<DurationMs> {
+    scalar::parse_duration(&setting(namespace, HAND_BACK_AFTER)?).ok()
 }
 
 /// Returns the `env` and `envFrom` that each container gets, and the `hangTimeout`, as far as there are any.
@@ -35,7 +41,13 @@ pub(crate) fn container_defaults(namespace: &Object) -> Map<String, Value> {
 /// Checks the annotations that a write changes. A wrong one would fail all jobs of the namespace.
 pub(crate) fn check(namespace: &Value, old: Option<&Value>) -> Vec<FieldError> {
     let mut errors = Vec::new();
-    for name in [annotation::SECRETS, MLFLOW_SECRET, annotation::MLFLOW_URI, annotation::HANG_TIMEOUT] {
+    for name in [
+        annotation::SECRETS,
+        MLFLOW_SECRET,
+        annotation::MLFLOW_URI,
+        annotation::HANG_TIMEOUT,
+        HAND_BACK_AFTER,
+    ] {
         let text = namespace["metadata"]["annotations"][name].as_str().unwrap_or_default();
         if text.is_empty() || old.is_some_and(|old| old["metadata"]["annotations"][name] == text) {
             continue;
@@ -43,6 +55,8 @@ pub(crate) fn check(namespace: &Value, old: Option<&Value>) -> Vec<FieldError> {
         let field = format!("metadata.annotations[{name}]");
         if name == annotation::HANG_TIMEOUT {
             super::resilience::hang_timeout(&At::root(&json!(text), field), &mut errors);
+        } else if name == HAND_BACK_AFTER {
+            scalar::positive_duration(&At::root(&json!(text), field), &mut errors);
         } else if name == annotation::MLFLOW_URI && !is_address(text) {
             let rule = format!(
                 "must be an address such as https://mlflow.example.com; name its login's Secret in {MLFLOW_SECRET}"

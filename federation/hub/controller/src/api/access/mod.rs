@@ -12,6 +12,7 @@ pub mod expiry;
 pub mod impersonation;
 pub mod last_admin;
 pub mod logouts;
+pub mod managers;
 pub mod permit;
 pub mod reviews;
 pub mod secret_use;

@@ -16,7 +16,7 @@ use muster_model::{Decision, Key, Principal, kinds};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::authn::{self, Login, LoginError};
-use super::{authz, impersonation};
+use super::{authz, impersonation, managers};
 use crate::api::http::call::Call;
 use crate::api::http::gate::Pool;
 use crate::api::http::refusal;
@@ -33,6 +33,8 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 pub enum Need {
     /// Exactly this action.
     Right(Action),
+    /// This list or watch of all namespaces. A MultiKueue manager needs the right in only one.
+    Spanning(Action),
     /// This action, also on an old state: the answer helps to repair a hub without a quorum.
     Diagnosis(Action),
     /// The action's verb on anything. The handler shows only the objects that the verb covers.
@@ -61,8 +63,11 @@ enum Lapse {
 
 impl Need {
     fn action(&self) -> &Action {
-        let (Need::Right(action) | Need::Diagnosis(action) | Need::Filtered(action) | Need::Login(action)) =
-            self;
+        let (Need::Right(action)
+        | Need::Spanning(action)
+        | Need::Diagnosis(action)
+        | Need::Filtered(action)
+        | Need::Login(action)) = self;
         action
     }
 }
@@ -160,7 +165,10 @@ async fn decide(api: &Api, state: &State, parts: &Parts, need: &Need) -> Result<
         decision.present.extend(check_pod(state, &user, &scope, need.action())?);
     }
     let basis = match need {
-        Need::Right(action) | Need::Diagnosis(action) => authz::basis(api, state, &user.identity, action),
+        Need::Spanning(action) if managers::may_span(api, state, &user.identity, action) => Some(Vec::new()),
+        Need::Right(action) | Need::Spanning(action) | Need::Diagnosis(action) => {
+            authz::basis(api, state, &user.identity, action)
+        }
         Need::Filtered(action) => {
             let grants = api.rights.with(state, |policy| policy.grants(&user.identity));
             grants.may_anywhere(&action.verb).then(Vec::new)

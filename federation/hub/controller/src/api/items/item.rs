@@ -44,6 +44,16 @@ impl Item {
         }
     }
 
+    /// Returns the stored object; `None` for a Node, or for the pod of a job.
+    pub fn stored_object(&self) -> Option<Arc<Object>> {
+        match self {
+            Item::Stored(_, object, _) => Some(Arc::clone(object)),
+            Item::Archived(_, archived) => Some(archived.load()),
+            Item::Pod(pod, _) => pod.stored.clone(),
+            Item::Node(_) => None,
+        }
+    }
+
     pub fn name(&self) -> &str {
         match self {
             Item::Stored(_, object, _) => &object.key.name,
@@ -139,13 +149,18 @@ impl Item {
     }
 }
 
+/// Decides whether an item exists for a user.
+pub type Sight = Arc<dyn Fn(&Item) -> bool + Send + Sync>;
+
 /// Selects objects of one kind.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Default)]
 pub struct Filter {
     /// The namespace to match, or `None` for all.
     pub namespace: Option<String>,
     pub labels: LabelSelector,
     pub fields: FieldSelector,
+    /// Set for a user who sees only a part of the objects.
+    pub is_visible: Option<Sight>,
 }
 
 impl Filter {
@@ -155,6 +170,7 @@ impl Filter {
             namespace: namespace.map(str::to_owned),
             labels: options.label_selector.clone(),
             fields: options.field_selector.clone(),
+            is_visible: None,
         }
     }
 
@@ -165,6 +181,9 @@ impl Filter {
 
     pub fn matches(&self, item: &Item) -> bool {
         if self.namespace.as_deref().is_some_and(|namespace| namespace != item.namespace()) {
+            return false;
+        }
+        if self.is_visible.as_ref().is_some_and(|is_visible| !is_visible(item)) {
             return false;
         }
         match item {

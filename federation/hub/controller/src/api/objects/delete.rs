@@ -17,7 +17,7 @@ use muster_model::{
 };
 
 use super::{admission, lookup, read};
-use crate::api::access::{last_admin, sign_on};
+use crate::api::access::{last_admin, managers, sign_on};
 use crate::api::http::call::Call;
 use crate::api::http::lists::{self, Page};
 use crate::api::http::refusal;
@@ -150,7 +150,7 @@ async fn delete_item(call: &Call, options: &Options, item: &Item) -> Result<Opti
     }
 }
 
-fn options(call: &Call, request: &Request, body: &Bytes) -> Result<Options, Status> {
+pub(super) fn options(call: &Call, request: &Request, body: &Bytes) -> Result<Options, Status> {
     let encoding = if body.is_empty() { None } else { call.header(&CONTENT_TYPE) };
     request.options.clone().with_delete_body(body, negotiate::content_type(encoding)?)
 }
@@ -170,6 +170,7 @@ async fn propose(
     precondition: Precondition,
 ) -> Result<Result<Answer, Rejection>, Status> {
     sign_on::check_right(call, &key)?;
+    managers::check_deletion(call, &key)?;
     let delete = Delete {
         key: key.clone(),
         precondition,

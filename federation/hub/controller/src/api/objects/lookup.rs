@@ -36,10 +36,10 @@ pub fn key_of(request: &Request) -> Key {
 /// 404 if the object does not exist.
 pub fn find(state: &State, request: &Request) -> Result<Arc<Object>, Status> {
     let key = key_of(request);
-    let found = match request.resource.quirks.view_of_job {
-        Some(view) => key.job_of_workload().and_then(|job| view(state.get(&job)?)),
-        None => state.load(&key),
-    };
+    let found = state.load(&key).or_else(|| {
+        let view = request.resource.quirks.view_of_job?;
+        view(state.get(&key.job_of_workload()?)?)
+    });
     found.ok_or_else(|| Status::not_found(request.resource, &key.name))
 }
 

@@ -6,6 +6,7 @@ mod built_in;
 pub mod change;
 pub mod delete;
 pub mod discover;
+pub mod dispatched;
 mod fetch_rights;
 pub mod generated_names;
 mod hub_access;

@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use http::StatusCode;
 use muster_core::{State, Stored};
-use muster_kubeapi::kinds::selects;
+use muster_kubeapi::kinds::{listed_workload, selects};
 use muster_kubeapi::list::{self, ContinueToken, ListMeta, TokenKey};
 use muster_kubeapi::negotiate::Endpoint;
 use muster_kubeapi::options::{Options, VersionMatch};
@@ -18,6 +18,7 @@ use muster_kubeapi::status::Status;
 use muster_model::{Key, Kind, Object, Revision, kinds};
 
 use super::{built_in, lookup, lost, members};
+use crate::api::access::managers;
 use crate::api::http::call::Call;
 use crate::api::http::lists::{self, Page};
 use crate::api::http::respond::{self, Answered, Wanted};
@@ -139,7 +140,7 @@ fn page(
     let last =
         items.last().map(|item| (item.namespace().to_owned(), item.name().to_owned())).unwrap_or_default();
     let last = Key::new(&request.resource.stored_as(), &last.0, &last.1);
-    let selects = Filter::new(None, &request.options).selects();
+    let selects = Filter::new(None, &request.options).selects() || managers::is_limited(call, request);
     let quirks = &request.resource.quirks;
     let are_all_stored = quirks.view_of_job.is_none() && (quirks.built_in)().is_empty();
     let remaining = (!selects && are_all_stored).then(|| {
@@ -189,7 +190,7 @@ fn select_stored(
     after: Option<&Key>,
     limit: usize,
 ) -> Result<Vec<Item>, Status> {
-    let filter = Filter::new(request.namespace.as_deref(), &request.options);
+    let filter = managers::filter(call, request);
     let kind = lookup::kind_of(request.resource)?;
     let (name, namespace) = (filter.fields.single_name(), request.namespace.as_deref());
     let item = |stored: Stored<'_>| match stored {
@@ -197,10 +198,8 @@ fn select_stored(
         Stored::Archived(archived) => Ok(Item::Archived(kind, archived.clone())),
     };
     let matches = |item: &Result<Item, Status>| item.as_ref().map_or(true, |item| filter.matches(item));
-    if let Some(view) = kind.resource.quirks.view_of_job {
-        let views = jobs(state, namespace, after)
-            .filter_map(|job| view(job))
-            .map(|shown| Ok(Item::stored(kind, shown)));
+    if kind.resource.quirks.view_of_job.is_some() {
+        let views = workloads(state, namespace, after).map(|shown| Ok(Item::stored(kind, shown)));
         return blocking::scan(state.object_count(), || views.filter(matches).take(limit).collect());
     }
     // One name in one namespace is a lookup.
@@ -223,6 +222,18 @@ fn select_stored(
     blocking::scan(state.count(&kind.model_kind()), || {
         candidates.map(item).filter(matches).take(limit).collect()
     })
+}
+
+/// Returns the stored Workloads, and then the views of jobs. A stored one hides a view of the same name.
+fn workloads<'a>(
+    state: &'a State,
+    namespace: Option<&'a str>,
+    after: Option<&Key>,
+) -> impl Iterator<Item = Arc<Object>> + use<'a> {
+    let after_view = after.filter(|key| state.get(key).is_none());
+    let stored = after_view.is_none().then(|| state.list(&Kind::new(kinds::WORKLOAD), namespace, after));
+    let views = jobs(state, namespace, after_view).filter_map(listed_workload);
+    stored.into_iter().flatten().cloned().chain(views.filter(|view| state.get(&view.key).is_none()))
 }
 
 /// Returns the jobs in memory in the order of their keys. `after` is the key of a job's view.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
-use muster_admission::{Base, ClaimResolver, Tracking, Write, metadata};
+use muster_admission::{Base, ClaimResolver, Tracking, Write, job_of_workload, metadata};
 use muster_api::jobs::Explanation;
 use muster_api::plan::PlacementReview;
 use muster_api::{Verbatim, routes};
@@ -86,7 +86,13 @@ pub async fn why(call: &Call, namespace: &str, name: &str) -> Answered {
         return answered;
     }
     let state = call.newest().await?;
-    let key = job_names::named(call, &state, namespace, name)?;
+    let mut key = job_names::named(call, &state, namespace, name)?;
+    if let Some(workload) = job_names::workload(&state, &key) {
+        match job_of_workload(&state, &workload) {
+            Some(job) => key = job.key.clone(),
+            None => return respond::answer(&routes::EXPLAIN_JOB, &why::origin::of_workload(&workload)),
+        }
+    }
     let missing = || refusal::of_apply(&muster_model::Rejection::NotFound(key.clone()));
     let object = state.load(&key).ok_or_else(missing)?;
     let mut answer = explanation(call, &state, &object).await?.ok_or_else(missing)?;

@@ -11,11 +11,12 @@ use muster_model::MemberName;
 
 use super::lookup::{find, settled};
 use super::{evictions, exec, logs, writes};
+use crate::api::access::managers;
 use crate::api::http::call::Call;
 use crate::api::http::lists::{self, Page};
 use crate::api::http::respond::{self, Answered, Wanted};
 use crate::api::http::{proxy_out, refusal};
-use crate::api::items::item::{Filter, Item, Templates};
+use crate::api::items::item::{Item, Templates};
 use crate::api::objects::lost;
 use crate::api::objects::members::joined;
 use crate::api::watch::source::Source;
@@ -82,7 +83,7 @@ fn out_of_contact(call: &Call) -> Vec<String> {
 }
 
 fn matching(call: &Call, request: &Request) -> (u64, Vec<Item>) {
-    let filter = Filter::new(request.namespace.as_deref(), &request.options);
+    let filter = managers::filter(call, request);
     let (version, pods) = call.api.mirrors.list(request.namespace.as_deref());
     let mut templates = Templates::new(&call.api.hub);
     (version, pods.map(|pod| templates.item(pod)).filter(|item| filter.matches(item)).collect())

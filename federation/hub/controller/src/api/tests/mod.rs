@@ -16,6 +16,7 @@ mod gpu_use;
 mod identity;
 mod imports;
 mod lists;
+mod managers;
 mod metrics;
 mod namesakes;
 mod namespace_rules;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use muster_kubeapi::kinds::{StoredKind, workload_of};
+use muster_kubeapi::kinds::{StoredKind, listed_workload};
 use muster_kubeapi::status::Status;
 use muster_model::{Kind, Object, Revision, kinds};
 use tokio::sync::watch;
@@ -117,7 +117,7 @@ fn look_at_ring(
     let item = |object: &Option<Arc<Object>>| {
         let opened = object.as_ref().map(|object| lookup::open(vault, object)).transpose()?;
         let shown = if model_kind.as_str() == kinds::WORKLOAD {
-            opened.as_deref().and_then(workload_of)
+            opened.as_ref().and_then(listed_workload)
         } else {
             opened
         };

@@ -26,6 +26,7 @@ use tokio::time::Instant;
 
 use super::change::{Moved, NextChanges};
 use super::source::Source;
+use crate::api::access::managers;
 use crate::api::http::call::Call;
 use crate::api::http::gate::Ticket;
 use crate::api::http::respond::{self, Answered, Wanted};
@@ -110,7 +111,7 @@ pub fn respond(call: &Call, request: &Request, source: Source, initial: Initial)
     let now = Instant::now();
     let watch = Watch {
         source,
-        filter: Filter::new(request.namespace.as_deref(), options),
+        filter: managers::filter(call, request),
         frames: Frames {
             resource: request.resource,
             shape: wanted.accepted.shape,

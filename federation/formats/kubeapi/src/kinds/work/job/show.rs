@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use muster_model::{Finish, Job, JobPhase, MemberShares, MissingOutputs, Object, TimeMs};
 
 use crate::kinds::fields::json::Fields;
+use crate::kinds::kueue::dispatch;
 use crate::kinds::kueue::workload::pending;
 use crate::kinds::stored::kind::Live;
 use crate::kinds::stored::render::{Condition, condition, show_field};
@@ -21,7 +22,7 @@ pub(super) fn show(object: &Object, _: &Live<'_>, out: &mut String) {
     let mut fields = Fields::open(show_field(out, "status"));
     let Some(job) = object.job() else { return fields.close() };
     fields.list("conditions", conditions(object, job), |out, one| one.push(out));
-    if let Some(start) = job.start_time {
+    if let Some(start) = dispatch::start_time(object, job) {
         fields.time("startTime", start);
     }
     if let JobPhase::Finished(finish) = &job.phase
