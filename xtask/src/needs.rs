@@ -90,6 +90,7 @@ const CLUSTERS: &[&str] = &[
     "training",
     "workbench",
     "production",
+    "managers",
     "features",
     "boot",
 ];

@@ -34,7 +34,7 @@ pub const BUILD: &str = "build";
 /// The stages of `--quick`.
 pub const QUICK: [&str; 3] = ["tidy", BUILD, "unit"];
 /// The stages that only `--full` runs. Suites with large outside programs belong here.
-pub const FULL_ONLY: [&str; 16] = [
+pub const FULL_ONLY: [&str; 17] = [
     "add-ons",
     "kube-1",
     "kube-2",
@@ -48,6 +48,7 @@ pub const FULL_ONLY: [&str; 16] = [
     "pages",
     "workbench",
     "production",
+    "managers",
     "features",
     "boot",
     "mutants",
@@ -55,7 +56,7 @@ pub const FULL_ONLY: [&str; 16] = [
 
 /// Each stage with those that it follows, its niceness, its budget and its command.
 #[rustfmt::skip]
-pub static STAGES: [Stage; 33] = [
+pub static STAGES: [Stage; 34] = [
     stage("tidy",       &[],                      0,  2, "xtask tidy"),
     stage(BUILD,        &[],                      0, 18, "xtask build"),
     stage("tools",      &[],                      5, 20, TOOLS),
@@ -76,7 +77,8 @@ pub static STAGES: [Stage; 33] = [
     stage("pages",      &["bench"],               0, 10, "nextest --profile pages"),
     stage("workbench",  &["pages", "add-ons"],    0, 25, "kube --no-add-ons --clusters 1 -- nextest --profile workbench"),
     stage("production", &["workbench"],           0, 15, "kube --no-add-ons -- nextest --profile production"),
-    stage("features",   &["production"],          0, 15, "kube --no-add-ons --clusters 1 -- nextest --profile features"),
+    stage("managers",   &["production"],          0, 15, "kube --no-add-ons -- nextest --profile managers"),
+    stage("features",   &["managers"],            0, 15, "kube --no-add-ons --clusters 1 -- nextest --profile features"),
     stage("boot",       &["features"],            0, 50, "terraform/test/run boot servers"),
     stage("bench",       &["e2e", "kube-1"],       0,  2, "bench all --smoke"),
     stage("scripts",    &[BUILD],                15,  5, "xtask scripts"),
@@ -96,7 +98,7 @@ const TOOLS: &str = "e2e/kube/build --cache kubectl-1.34 kubectl-1.32 helm moto 
 /// Installs the parts of real clusters.
 const KUBERNETES: &str = "e2e/kube/build --cache kube-apiserver kube-controller-manager kube-scheduler kubelet etcd coredns dra-driver";
 /// Installs the controllers that tests compare with, Ray, PyTorch, MPI and the model servers.
-const ADD_ONS: &str = "e2e/kube/build --cache jobset trainer training-operator lws kuberay kueue kwok karpenter ray training workbench model-clients smollm vllm launchers";
+const ADD_ONS: &str = "e2e/kube/build --cache jobset trainer training-operator lws kuberay kueue kueue-kinds kueue-webhooks kwok karpenter ray training workbench model-clients smollm vllm launchers";
 
 const fn stage(
     name: &'static str,

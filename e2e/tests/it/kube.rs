@@ -30,6 +30,7 @@ mod kueue;
 mod layers;
 mod life;
 mod logs;
+mod managers;
 mod modes;
 mod names;
 mod nodes;
