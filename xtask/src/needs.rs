@@ -39,7 +39,7 @@ pub static NEEDS: &[Need] = &[
         .conda("python=3.11 python3").apt("python3 python3-venv"),
     need("Node.js 20", "has npm && [ $(node -p 'process.versions.node.split(`.`)[0]') -ge 20 ]", &[&["console", "e2e security::oidc::"], BROWSER])
         .conda("nodejs=22 node npm"),
-    need("Terraform", r#"has "${MUSTER_TERRAFORM:-terraform}""#, &[&["e2e burst::", "e2e answers::burst::", MANUAL, "boot"]])
+    need("Terraform", r#"has "${MUSTER_TERRAFORM:-terraform}""#, &[&["e2e burst::", "e2e answers::burst::", MANUAL, "managers", "boot"]])
         .conda("terraform=1 terraform"),
     need("curl", "has curl", &[SESSIONS, CLUSTERS]).conda("curl=8 curl").apt("curl"),
     need("jq", "has jq", &[&["add-ons"], SESSIONS, CLUSTERS]).conda("jq=1 jq").apt("jq"),

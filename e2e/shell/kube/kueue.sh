@@ -35,7 +35,11 @@ multiKueue: {gcInterval: 2s}
 featureGates: {VisibilityOnDemand: false}
 $(sed -n 's/^#   //p' "$2")
 END
-    "$home/kueue" --config "$home/config.yaml" --kubeconfig "${!folder}/kubeconfig" >>"$home/log" 2>&1 &
+    # Kueue reads the certificate of its metrics from a fixed path, so it gets an /etc of its own.
+    # shellcheck disable=SC2016
+    local private='mount -t tmpfs none /etc && mkdir -p /etc/kueue/metrics && ln -s "$0" /etc/kueue/metrics/certs && exec "$@"'
+    unshare --mount sh -c "$private" "$PWD/$home" \
+        "$home/kueue" --config "$home/config.yaml" --kubeconfig "${!folder}/kubeconfig" >>"$home/log" 2>&1 &
     printf '%s\n' 'apiVersion: kueue.x-k8s.io/v1beta2' 'kind: ResourceFlavor' 'metadata: {name: trial}' >"$home/trial.yaml"
     eventually on "$1" kubectl create --dry-run=server -o name -f "$home/trial.yaml"
 }

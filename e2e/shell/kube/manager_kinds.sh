@@ -111,12 +111,30 @@ own create -f - <<END
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata: {name: serve, $queued}
-spec: {replicas: 2, leaderWorkerTemplate: {size: 2, workerTemplate: $(pod serve | jq -c 'del(.spec.restartPolicy)')}}
+spec:
+  replicas: 2
+  leaderWorkerTemplate: {size: 2, workerTemplate: $(pod serve | jq -c 'del(.spec.restartPolicy)')}
+  # The webhook that would fill this in does not run here.
+  rolloutStrategy: {type: RollingUpdate}
 END
 eventually ran 4 serve
 eventually prints '^True True$' own get workloads -o 'jsonpath={.items[?(@.metadata.ownerReferences[0].name=="serve")].status.conditions[?(@.type=="Admitted")].status}'
 own delete leaderworkerset/serve
 eventually refuses NotFound hub get leaderworkerset/serve
+
+own create -f - <<END
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: web, $queued}
+spec:
+  replicas: 2
+  selector: {matchLabels: {app: web}}
+  template: $(pod web | jq -c 'del(.spec.restartPolicy) | .metadata.labels.app = "web"')
+END
+eventually ran 2 web
+eventually prints '^Running Running$' own get pods --selector app=web -o 'jsonpath={.items[*].status.phase}'
+own delete deployment/web
+eventually prints 'No resources' hub get workloads --selector $origin
 
 echo '== A group of Pods is left to other workers'
 pod group | jq '. + {apiVersion: "v1", kind: "Pod", metadata: {name: "group", annotations: {"kueue.x-k8s.io/pod-group-total-count": "1"},

@@ -138,6 +138,8 @@ on 1 kubectl get clusterqueue/muster -o json |
 on 1 kubectl patch clusterqueue/muster --type merge -p "$preempts"
 start boss 8 high
 refuses NotFound hub get job/patient
+own label job/boss --overwrite kueue.x-k8s.io/priority-class=low
+eventually prints 'priority 1' muster why -n vision boss
 finish boss
 eventually ran 3 patient
 finish patient
@@ -154,6 +156,26 @@ own delete job/twin job/refused
 eventually prints 'No resources' hub get workloads --selector $origin
 touch go/twin
 hub wait --timeout 1m --for condition=Complete job/twin
+
+echo '== A job is admitted if a pool would rent machines for it'
+job rare 1 | jq '.spec.template.spec.nodeSelector.pool = "rare"' | own create -f -
+eventually prints 'is not admitted.*pool' muster why -n vision rare
+kubectl create -f - <<'END'
+apiVersion: muster.sh/v1alpha1
+kind: BurstPool
+metadata: {name: rare}
+spec:
+  module: process-cluster
+  location: {provider: aws, region: us-east-1}
+  priceClass: onDemand
+  nodes: [{count: 1, cpu: "8", memory: 32Gi, gpu: {model: NVIDIA-A100-SXM4-80GB, count: 1}}]
+  labels: {pool: rare}
+  max: 1
+  priceCap: "100"
+END
+finish rare
+ran 1 rare
+kubectl delete burstpool/rare
 
 echo '== A restart of the manager, and a hub that is away for a minute'
 start steady 1

@@ -80,7 +80,8 @@ fn namespace_reason(given: &Given<'_>) -> Option<&'static str> {
     if given.has("all_namespaces") {
         return Some("--all-namespaces overrides it");
     }
-    if given.command == "why" && given.values("job").any(|word| Server::parse(word).is_some()) {
+    let is_no_job = |word: &str| Server::parse(word).is_some() || word.starts_with("workload/");
+    if given.command == "why" && given.values("job").any(is_no_job) {
         return None;
     }
     // The flag has an effect as long as one of several jobs uses it.
@@ -139,6 +140,7 @@ mod tests {
             "muster wait pr/a -n team",
             "muster why job/a -n team",
             "muster why isvc/a -n team",
+            "muster why workload/a -n team",
             "muster declare-lost cluster/a -n team",
             "muster declare-lost job/a -n team",
             "muster queue stop a -n team",
@@ -161,6 +163,7 @@ mod tests {
             muster wait pr/a -n team =>
             muster why job/a -n team =>
             muster why isvc/a -n team =>
+            muster why workload/a -n team =>
             muster declare-lost cluster/a -n team => muster: --namespace has no effect: this command concerns all namespaces
             muster declare-lost job/a -n team =>
             muster queue stop a -n team => muster: --namespace has no effect: this command concerns all namespaces
@@ -260,6 +263,7 @@ mod tests {
             user add
             team add
             team remove
+            team connect
             auth can-i
             auth key
         "#]]

@@ -343,6 +343,7 @@ fn a_leader_worker_set_has_a_group_for_each_admitted_workload() {
     let owner = json!({
         "kueue.x-k8s.io/job-owner-gvk": "leaderworkerset.x-k8s.io/v1, Kind=LeaderWorkerSet",
         "kueue.x-k8s.io/job-owner-name": "serve",
+        "kueue.x-k8s.io/is-group-workload": "true",
     });
     let key = Key::new(kinds::LEADER_WORKER_SET, "a", "serve");
     let groups = |world: &World| render::body(&world.get(&key))["spec"]["replicas"].clone();

@@ -111,7 +111,9 @@ pub fn expected_job(workload: &Object) -> Option<Key> {
 /// Returns the reason why the hub cannot run a Workload's job as its manager expects.
 pub fn unsupported(workload: &Object) -> Option<&'static str> {
     let is_marked = |name: &str| select::annotation(workload, name).is_some_and(|value| value == "true");
-    if is_marked("kueue.x-k8s.io/is-group-workload") {
+    // Kueue also marks each group of a LeaderWorkerSet, whose Workload names its owner.
+    let has_owner = select::annotation(workload, OWNER_KIND).is_some();
+    if is_marked("kueue.x-k8s.io/is-group-workload") && !has_owner {
         return Some("the hub does not start a group of Pods together; use a JobSet");
     }
     if is_marked("kueue.x-k8s.io/elastic-job") {
@@ -119,8 +121,7 @@ pub fn unsupported(workload: &Object) -> Option<&'static str> {
             "the hub does not follow the slices of an elastic job; remove kueue.x-k8s.io/elastic-job",
         );
     }
-    let is_of_other_kind =
-        select::annotation(workload, OWNER_KIND).is_some() && expected_job(workload).is_none();
+    let is_of_other_kind = has_owner && expected_job(workload).is_none();
     is_of_other_kind
         .then_some("the hub does not run jobs of this kind; `muster team connect` lists those that it does")
 }

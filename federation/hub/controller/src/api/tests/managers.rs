@@ -82,13 +82,13 @@ async fn a_workload_is_stored_unchanged_and_only_its_manager_changes_it() {
     world.ask("POST", "/api/v1/namespaces/default/limitranges", range.to_string()).await;
     let mut sent = workload("train");
     let stored = world.manager("one", "POST", WORKLOADS, &sent).await.json();
-    assert_eq!((&stored["spec"], &stored["status"]), (&sent["spec"], &json!({})));
+    assert_eq!((&stored["spec"], &stored["status"]), (&sent["spec"], &Value::Null));
 
     let path = format!("{WORKLOADS}/train");
     sent["spec"]["priority"] = json!(7);
     assert_eq!(world.dana("PUT", &path, &sent).await.code, 403);
     let changed = world.manager("one", "PUT", &path, &sent).await.json();
-    assert_eq!((&changed["spec"], &changed["status"]), (&sent["spec"], &json!({})));
+    assert_eq!((&changed["spec"], &changed["status"]), (&sent["spec"], &Value::Null));
 
     let status = format!("{path}/status?fieldManager=kueue-admission&force=true");
     assert_eq!(world.manager("one", "PATCH", &status, &sent).await.code, 422, "it cannot admit itself");
