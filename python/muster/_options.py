@@ -197,12 +197,14 @@ def _axis(name: str, values: object) -> str:
         return f"{values[0]}..{values[-1]}"
     texts = [word(value) for value in values]
     for text in texts:
-        if "," in text or _is_range(text):
+        if _is_range(text):
             raise UsageError(
                 f"sweep: {name}={text!r} would count as several values; "
-                "use another separator than ',' or '..', or pass such values to Executor.map"
+                "use another separator than '..', or pass such values to Executor.map"
             )
-    return ",".join(texts)
+        if text.endswith("\\"):
+            raise UsageError(f"sweep: {name}={text!r} ends with a backslash; pass such values to Executor.map")
+    return ",".join(text.replace(",", "\\,") for text in texts)
 
 
 def _is_range(text: str) -> bool:

@@ -83,7 +83,7 @@ def test_only_the_named_exit_codes_are_retried(tmp_path):
 
 def test_broken_metrics_do_not_pass_for_none():
     write = ["sh", "-c", 'echo "$text" >$MUSTER_OUTPUT/metrics.json']
-    job = muster.run(write, sweep={"text": ['{"loss": NaN}', "broken"]})
+    job = muster.run(write, sweep={"text": ['{"loss": NaN, "step": 1}', "broken"]})
     diverged, broken = job.wait().indexes
     assert math.isnan(diverged.metrics["loss"])
     assert broken.metrics is None

@@ -58,7 +58,7 @@ def test_python_values_reach_the_manifest():
         ({"output": "results"}, TypeError, "Job.outputs"),
         ({"gpus": False}, TypeError, "no switch"),
         ({"memory": 64}, muster.UsageError, "--memory.*with its unit"),
-        ({"sweep": {"shape": [(1, 2)]}}, muster.UsageError, "several values"),
+        ({"sweep": {"path": ["a\\", "b"]}}, muster.UsageError, "backslash"),
         ({"sweep": {"rows": ["1..5"]}}, muster.UsageError, "several values"),
         ({"sweep": {"a.b": [1], "a_b": [2]}}, muster.UsageError, "a_b is set twice"),
         ({"kubeconfig": "missing"}, muster.MusterError, "missing"),

@@ -89,7 +89,7 @@ impl Kubeconfig {
             list: source.and_then(|path| AddressList::of(path, &context.cluster, &cluster, &ca)),
             ca,
             identity: certificate.zip(key),
-            token: user.token.as_ref().map(|token| token.expose_secret().to_owned()),
+            token: token(&user)?,
             plugin: plugin(&user, &cluster)?,
             namespace: context.namespace.clone().unwrap_or_else(|| "default".to_owned()),
         })
@@ -222,6 +222,17 @@ fn load(inline: Option<&str>, file: Option<&str>) -> Result<Option<Vec<u8>>, Fai
     }
     let read = |path: &str| std::fs::read(path).map_err(|error| invalid(&format!("{path}: {error}")));
     file.map(read).transpose()
+}
+
+/// Returns a user's token. As in kubectl, its file comes first, and the text in the kubeconfig replaces a missing file.
+fn token(user: &AuthInfo) -> Result<Option<String>, Failure> {
+    let inline = user.token.as_ref().map(|token| token.expose_secret().to_owned());
+    let Some(path) = &user.token_file else { return Ok(inline) };
+    match std::fs::read_to_string(path) {
+        Ok(text) => Ok(Some(text.trim().to_owned())),
+        Err(_) if inline.is_some() => Ok(inline),
+        Err(error) => Err(invalid(&format!("tokenFile {path}: {error}"))),
+    }
 }
 
 #[cfg(test)]

@@ -39,6 +39,18 @@ users:
 "#;
 
 #[test]
+fn a_token_file_lies_beside_the_kubeconfig() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("config");
+    std::fs::write(&path, KUBECTL.replace("token: secret", "tokenFile: token")).unwrap();
+    std::fs::write(folder.path().join("ca.crt"), "ca").unwrap();
+    let token = || Kubeconfig::read(&path).unwrap().target(Some("files")).map(|target| target.token);
+    assert!(token().unwrap_err().to_string().contains("tokenFile"));
+    std::fs::write(folder.path().join("token"), "secret\n").unwrap();
+    assert_eq!(token().unwrap().as_deref(), Some("secret"));
+}
+
+#[test]
 fn what_kubectl_writes_is_read() {
     let target = Kubeconfig::parse(KUBECTL).unwrap().target(None).unwrap();
     assert_eq!(target.server, "https://127.0.0.1:7440");

@@ -100,7 +100,9 @@ async fn rotate(args: &RotateArgs) -> anyhow::Result<Exit> {
         if answer.phase == RotationPhase::Stable {
             line.finish_and_clear();
             screen::print(&text(&answer))?;
-            screen::print("users of other kubeconfigs get a new certificate with `muster kubeconfig`\n")?;
+            screen::print(
+                "older certificates no longer work; give each user a new one with `muster user add`\n",
+            )?;
             return Ok(Exit::Done);
         }
         line.set_message(waiting(&answer));

@@ -30,7 +30,7 @@ enum Item {
 }
 
 impl Axis {
-    /// Parses `NAME=ITEM,...`, where an item is a text or a range such as `1..5`.
+    /// Parses `NAME=ITEM,...`, where an item is a text or a range such as `1..5`. `\,` is a comma inside a text.
     pub fn parse(text: &str) -> Result<Axis, &'static str> {
         let (name, items) = text.split_once('=').ok_or("write NAME=A,B,C or NAME=1..5")?;
         let is_letter = |c: char| c.is_ascii_alphabetic() || c == '_';
@@ -44,7 +44,7 @@ impl Axis {
         Ok(Axis {
             name: name.to_owned(),
             text: text.to_owned(),
-            items: items.split(',').map(Item::parse).collect::<Result<_, _>>()?,
+            items: split(items).iter().map(|item| Item::parse(item)).collect::<Result<_, _>>()?,
         })
     }
 
@@ -80,6 +80,22 @@ impl Axis {
             values.map(|(at, value)| format!("{at}) export {name}={};;\n", quoted(&value))).collect();
         format!("case $(({position})) in\n{arms}esac\n")
     }
+}
+
+/// Splits a list at each comma that has no backslash before it.
+fn split(list: &str) -> Vec<String> {
+    let mut items: Vec<String> = Vec::new();
+    for part in list.split(',') {
+        match items.last_mut() {
+            Some(item) if item.ends_with('\\') => {
+                item.pop();
+                item.push(',');
+                item.push_str(part);
+            }
+            _ => items.push(part.to_owned()),
+        }
+    }
+    items
 }
 
 impl Item {
@@ -201,6 +217,14 @@ mod tests {
         );
         let labelled: Vec<_> = (0..8).map(|index| values_at(&axes, index).join(":")).collect();
         assert_eq!(labelled, all);
+    }
+
+    #[test]
+    fn a_backslash_keeps_a_comma_inside_a_value() {
+        let axes = axes(&[r"layers=[64\,64],a\b,\,"]);
+        let values: Vec<String> =
+            (0..combinations(&axes).unwrap()).flat_map(|at| values_at(&axes, at)).collect();
+        assert_eq!(values, ["[64,64]", r"a\b", ","]);
     }
 
     #[test]
