@@ -12,8 +12,8 @@ use super::openb::{Order, Seeds, Trace};
 use super::peer::PeerMissing;
 use super::report::{Report, Sample, Summary, Target};
 use super::{
-    admission, against, bulk, checkpoint, console, console_pages, create, disk, echo, failover, faults,
-    finished, idle, idle_agent, keep, kube, ledger, list, machine, memory, million, openb, pipeline,
+    admission, against, bulk, chart, checkpoint, console, console_pages, create, disk, echo, failover,
+    faults, finished, idle, idle_agent, keep, kube, ledger, list, machine, memory, million, openb, pipeline,
     placement, quota, replan, restart_all, restore, scrape, serving, spot, spread, storm, submit, table,
     throughput, transfer_all,
 };
@@ -30,6 +30,9 @@ struct Arguments {
     /// Write the figures as JSON
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
+    /// Draw each figure that has a peer as an SVG file in this folder
+    #[arg(long, value_name = "DIR", conflicts_with = "against")]
+    charts: Option<PathBuf>,
     /// Number of runs per case; the median is used
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
     runs: u32,
@@ -278,6 +281,9 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
             all => serde_json::to_string_pretty(all),
         }?;
         std::fs::write(file, text + "\n").with_context(|| format!("--json {}", file.display()))?;
+    }
+    if let Some(folder) = &arguments.charts {
+        reports.iter().try_for_each(|report| chart::write(report, folder))?;
     }
     Ok(reports.iter().flat_map(|report| &report.targets).any(|target| !target.met))
 }

@@ -14,6 +14,7 @@ mod admission;
 mod against;
 mod bodies;
 mod bulk;
+mod chart;
 mod checkpoint;
 mod command;
 mod console;

@@ -38,7 +38,7 @@ fn verdict(target: &Target) -> String {
 }
 
 /// Formats a number with about three significant digits.
-fn number(value: f64) -> String {
+pub(super) fn number(value: f64) -> String {
     match value.abs() {
         0.0 => "0".to_owned(),
         large if large >= 100.0 => format!("{value:.0}"),
