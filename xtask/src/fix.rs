@@ -2,15 +2,15 @@
 
 use std::process::ExitCode;
 
-use crate::purity;
 use crate::steps::Steps;
 use crate::workspace::Workspace;
+use crate::{purity, reference};
 
 /// Writes the generated files, applies clippy's machine-applicable suggestions, formats.
 pub fn run(workspace: &Workspace) -> anyhow::Result<ExitCode> {
     let steps = Steps::new();
     steps.step("clippy.toml files", || purity::write(workspace.root()))?;
-    steps.step("the page of names", || crate::tidy::names::write(workspace.root()))?;
+    steps.step("reference pages", || reference::write(workspace.root()))?;
     steps.command(
         "clippy --fix",
         &mut workspace.cargo([

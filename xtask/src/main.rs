@@ -6,6 +6,7 @@
 mod check;
 mod commit;
 mod dist;
+mod docs;
 mod fix;
 mod image;
 mod mutants;
@@ -13,6 +14,8 @@ mod needs;
 mod openapi;
 mod program;
 mod purity;
+mod reference;
+mod release;
 mod scripts;
 mod setup;
 mod stages;
@@ -37,7 +40,7 @@ use crate::workspace::Workspace;
 enum Command {
     /// Formatting, lints, docs, the executable alone, and tidy; stops at the first failure
     Check,
-    /// Apply automatic fixes: formatting, safe lint fixes, generated clippy.toml files
+    /// Apply automatic fixes: formatting, safe lint fixes, generated clippy.toml files and reference pages
     Fix,
     /// Check the project's own rules: dependency direction, purity, licences, dead files, sizes, links
     Tidy(tidy::Options),
@@ -67,6 +70,10 @@ enum Command {
     Dist(dist::Options),
     /// Build the OCI image, without Docker
     Image(image::Options),
+    /// Build the manual as a site, and print the path of its first page
+    Docs,
+    /// Run all checks of a release, which take hours, and print one verdict
+    Release,
     /// Regenerate the table of merge keys from a published Kubernetes OpenAPI document
     Openapi {
         /// The published swagger.json
@@ -107,6 +114,8 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Kube(arguments) => program::run(&workspace, "kube", &arguments),
         Command::Image(options) => image::run(&workspace, options),
         Command::Dist(options) => dist::run(&workspace, options),
+        Command::Docs => docs::run(&workspace),
+        Command::Release => release::run(&workspace),
         Command::Upgrade(options) => upgrade::run(&workspace, &options),
         Command::Soak(arguments) => program::run(&workspace, "soak", &arguments),
         Command::Mutants(options) => mutants::run(&workspace, &options),

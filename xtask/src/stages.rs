@@ -34,7 +34,7 @@ pub const BUILD: &str = "build";
 /// The stages of `--quick`.
 pub const QUICK: [&str; 3] = ["tidy", BUILD, "unit"];
 /// The stages that only `--full` runs. Suites with large outside programs belong here.
-pub const FULL_ONLY: [&str; 17] = [
+pub const FULL_ONLY: [&str; 18] = [
     "add-ons",
     "kube-1",
     "kube-2",
@@ -51,12 +51,13 @@ pub const FULL_ONLY: [&str; 17] = [
     "managers",
     "features",
     "boot",
+    "site",
     "mutants",
 ];
 
 /// Each stage with those that it follows, its niceness, its budget and its command.
 #[rustfmt::skip]
-pub static STAGES: [Stage; 34] = [
+pub static STAGES: [Stage; 35] = [
     stage("tidy",       &[],                      0,  2, "xtask tidy"),
     stage(BUILD,        &[],                      0, 18, "xtask build"),
     stage("tools",      &[],                      5, 20, TOOLS),
@@ -83,6 +84,7 @@ pub static STAGES: [Stage; 34] = [
     stage("bench",       &["e2e", "kube-1"],       0,  2, "bench all --smoke"),
     stage("scripts",    &[BUILD],                15,  5, "xtask scripts"),
     stage("console",    &[],                      5,  5, "federation/hub/console/run check"),
+    stage("site",       &[],                     15,  5, "xtask docs"),
     stage("plant",      &[BUILD],                15,  5, "xtask tidy --plant"),
     stage("check",      &[BUILD],                15, 35, "xtask check"),
     stage("examples",   &["check"],              15,  2, "cargo test --doc --workspace --locked --quiet"),

@@ -13,7 +13,7 @@ mod imports;
 mod layers;
 mod links;
 mod modules;
-pub mod names;
+mod names;
 mod parameters;
 mod plant;
 mod problem;
@@ -27,11 +27,12 @@ use std::process::ExitCode;
 
 use anyhow::bail;
 
+pub use self::links::linked_files;
 use self::problem::Problem;
 use self::tree::Tree;
-use crate::purity;
 use crate::steps::Steps;
 use crate::workspace::Workspace;
+use crate::{purity, reference};
 
 /// Flags of `cargo xtask tidy`.
 #[derive(clap::Args)]
@@ -50,7 +51,7 @@ pub fn run(workspace: &Workspace, options: &Options) -> anyhow::Result<ExitCode>
     match options {
         Options { generate: true, .. } => {
             steps.step("clippy.toml files", || purity::write(workspace.root()))?;
-            steps.step("the page of names", || names::write(workspace.root()))?
+            steps.step("reference pages", || reference::write(workspace.root()))?
         }
         Options { plant: true, .. } => steps.step("plant", || plant::run(workspace))?,
         Options { .. } => steps.step("tidy", || all(workspace))?,
@@ -64,7 +65,8 @@ pub fn all(workspace: &Workspace) -> anyhow::Result<()> {
     let mut problems = generated_files(workspace);
     problems.extend(direction::check(&tree));
     problems.extend(layers::check(&tree));
-    problems.extend(names::check(&tree, workspace.root())?);
+    problems.extend(reference_pages(&tree, workspace));
+    problems.extend(names::check(&tree));
     problems.extend(cycles::check(&tree));
     problems.extend(parameters::check(&tree));
     problems.extend(pure_text::check(&tree));
@@ -94,4 +96,17 @@ fn generated_files(workspace: &Workspace) -> Vec<Problem> {
             Problem::file(&path, "differs from the list in xtask/src/purity.rs: run `cargo xtask fix`")
         })
         .collect()
+}
+
+/// Checks that each generated page matches its source.
+fn reference_pages(tree: &Tree, workspace: &Workspace) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for (path, generate) in reference::PAGES {
+        match generate(workspace.root()) {
+            Ok(page) if tree.texts.get(path) == Some(&page) => {}
+            Ok(_) => problems.push(Problem::file(path, "differs from its source: run `cargo xtask fix`")),
+            Err(error) => problems.push(Problem::file(path, format!("{error:#}"))),
+        }
+    }
+    problems
 }

@@ -35,6 +35,8 @@ pub const MYPY: Tool = Tool { name: "mypy", version: "2.3.0", fallback: Fallback
 pub const SHELLCHECK: Tool = Tool { name: "shellcheck", version: "0.11.0", fallback: Fallback::System };
 /// Builds the wheel.
 pub const MATURIN: Tool = Tool { name: "maturin", version: "1.17.3", fallback: Fallback::Pip };
+/// Builds the manual's site.
+pub const MDBOOK: Tool = Tool { name: "mdbook", version: "0.5.2", fallback: Fallback::Cargo };
 
 impl Tool {
     /// Returns the program's path, after installing it if necessary.

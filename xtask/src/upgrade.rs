@@ -11,7 +11,7 @@ use crate::program::build_for_tests;
 use crate::workspace::Workspace;
 
 /// The commits whose data, protocols and commands every later version understands, oldest first.
-const RELEASES: [&str; 4] = ["9d9a8e9", "f995bd20", "12ecddb6", "8b4c3e4b"];
+pub const RELEASES: [&str; 4] = ["9d9a8e9", "f995bd20", "12ecddb6", "8b4c3e4b"];
 const NEWEST_RELEASE: &str = RELEASES[RELEASES.len() - 1];
 
 /// The options of `cargo xtask upgrade`.

@@ -1,5 +1,6 @@
-//! Exit codes, part of the public interface: 0 done; 1 a negative answer; 64 usage; 65 bad input file; 69 hub
-//! unreachable; 70 internal; 73 state folder unusable; 75 port taken; 77 refused credential.
+//! How a command ends: its exit code, and the report of its error.
+
+mod codes;
 
 use std::process::ExitCode;
 
@@ -24,9 +25,9 @@ impl Exit {
     /// The process's exit code.
     pub fn code(self) -> ExitCode {
         ExitCode::from(match self {
-            Exit::Done => 0,
-            Exit::No => 1,
-            Exit::Never => 2,
+            Exit::Done => codes::DONE,
+            Exit::No => codes::NEGATIVE,
+            Exit::Never => codes::NEVER,
             Exit::Code(code) => code,
         })
     }
@@ -48,17 +49,17 @@ impl Failure {
 
     /// Adds a next step to a negative answer. Other failures have their own.
     pub fn advised(self, step: &str) -> Failure {
-        if self.code == 1 { Failure::negative(format!("{self}; {step}")) } else { self }
+        if self.code == codes::NEGATIVE { Failure::negative(format!("{self}; {step}")) } else { self }
     }
 
     /// Whether the hub was unreachable, in which case further requests are pointless.
     pub fn is_unreachable(&self) -> bool {
-        self.code == 69
+        self.code == codes::UNREACHABLE
     }
 }
 
 macro_rules! failures {
-    ($($(#[$doc:meta])* $name:ident = $code:literal;)*) => {
+    ($($(#[$doc:meta])* $name:ident = $code:path;)*) => {
         impl Failure {
             $($(#[$doc])*
             pub fn $name(message: impl Into<String>) -> Failure {
@@ -70,25 +71,27 @@ macro_rules! failures {
 
 failures! {
     /// The hub gave a negative answer.
-    negative = 1;
+    negative = codes::NEGATIVE;
     /// A flag or argument is invalid.
-    usage = 64;
+    usage = codes::USAGE;
     /// An input file is invalid.
-    input = 65;
+    input = codes::INPUT;
     /// The hub cannot be reached.
-    unreachable = 69;
+    unreachable = codes::UNREACHABLE;
     /// The state folder cannot be used.
-    state = 73;
+    state = codes::STATE;
     /// A port is taken.
-    port = 75;
+    port = codes::PORT;
     /// The credential was refused.
-    credential = 77;
+    credential = codes::CREDENTIAL;
 }
 
 /// Prints an error with its causes and returns its exit code.
 pub fn report(error: &anyhow::Error) -> ExitCode {
-    let code =
-        error.chain().find_map(|cause| cause.downcast_ref::<Failure>()).map_or(70, |failure| failure.code);
+    let code = error
+        .chain()
+        .find_map(|cause| cause.downcast_ref::<Failure>())
+        .map_or(codes::INTERNAL, |failure| failure.code);
     let mut causes: Vec<String> = error.chain().map(ToString::to_string).collect();
     causes.dedup();
     let text = causes.join(": ");
@@ -104,8 +107,8 @@ fn advice(text: &str, code: u8) -> &'static str {
     };
     match code {
         _ if lacks_advice(Errno::ENOSPC) => "; free some space and try again",
-        65 if lacks_advice(Errno::ENOENT) => "; check the path",
-        65 if lacks_advice(Errno::EISDIR) => "; name a file",
+        codes::INPUT if lacks_advice(Errno::ENOENT) => "; check the path",
+        codes::INPUT if lacks_advice(Errno::EISDIR) => "; name a file",
         _ => "",
     }
 }
@@ -116,11 +119,12 @@ pub fn usage(error: &clap::Error) -> ! {
     if error.use_stderr() && std::env::args_os().any(|word| word.to_string_lossy().contains(char::is_control))
     {
         warn(error.to_string().trim_end());
-        std::process::exit(64);
+        std::process::exit(codes::USAGE.into());
     }
     // Nothing can be done if stderr is closed.
     let _ = error.print();
-    std::process::exit(if error.use_stderr() { 64 } else { 0 });
+    let code = if error.use_stderr() { codes::USAGE } else { codes::DONE };
+    std::process::exit(code.into());
 }
 
 #[cfg(test)]

@@ -22,7 +22,9 @@ const FILE: &str = "users.json";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct UidRange {
+    /// The first uid. No user of the machine may have one of the range.
     pub first: u32,
+    /// The last uid.
     pub last: u32,
 }
 

@@ -26,8 +26,11 @@ pub struct SlurmSettings {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Charge {
+    /// The account that Slurm charges.
     pub account: Option<String>,
+    /// The quality of service.
     pub qos: Option<String>,
+    /// The partition.
     pub partition: Option<String>,
     /// Further options of `sbatch`, such as `--constraint=nvlink`. Muster's own come later, and override them.
     pub options: Vec<String>,

@@ -17,8 +17,24 @@ pub fn check(tree: &Tree) -> Vec<Problem> {
         .collect()
 }
 
+/// Returns the paths in the clone that a page links to, in the page's order.
+pub fn linked_files(path: &str, text: &str) -> Vec<String> {
+    let mut files = Vec::new();
+    for (_, link) in links(text) {
+        let file = link.split('#').next().unwrap_or_default();
+        if !file.is_empty() && !is_outside(file) {
+            files.push(modules::join(modules::parent(path), file));
+        }
+    }
+    files
+}
+
+fn is_outside(link: &str) -> bool {
+    link.contains("://") || link.starts_with("mailto:")
+}
+
 fn broken(tree: &Tree, path: &str, line: usize, link: &str) -> Option<Problem> {
-    if link.contains("://") || link.starts_with("mailto:") {
+    if is_outside(link) {
         return None;
     }
     let (file, anchor) = link.split_once('#').map_or((link, None), |(file, anchor)| (file, Some(anchor)));

@@ -32,8 +32,8 @@ fn page(muster: Command) -> String {
     let mut page = format!(
         "# Commands\n\n\
          <!-- Generated from the commands' help by `{REGENERATE}`. -->\n\n\
-         This page lists every command of `muster`. `--help` after a command prints the same text, and the page on the\n\
-         [hub](../operate/hub.md#exit-codes) explains the exit codes.\n\n\
+         This page lists every command of `muster`. `--help` after a command prints the same text.\n\
+         [Exit codes](exit-codes.md) have their own page.\n\n\
          {groups}\n\
          ## Hub flags\n\n\
          Commands that talk to a hub take these flags. [Access](../operate/access.md#credentials) describes the credentials.\n\n\

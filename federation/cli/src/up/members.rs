@@ -1,5 +1,7 @@
-//! The members file, which lists the members and their resources.
+//! The members file, which lists the members and their resources. The comments of its fields become
+//! docs/reference/member.md.
 
+mod check;
 mod gang_network;
 mod images;
 mod site;
@@ -20,7 +22,8 @@ use muster_model::{
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-pub use self::images::ImagesEntry;
+use self::check::check;
+use self::images::ImagesEntry;
 use super::defaults;
 use crate::exit::Failure;
 use crate::verbs::typed_yaml;
@@ -39,68 +42,82 @@ struct MembersFile {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct MemberEntry {
+    /// The member's name: up to 63 lower case letters, digits and `-`.
     pub name: String,
-    /// Location of the member. Required, except for `kubernetes` members, whose Nodes report it if they are in a cloud.
+    /// Where the member is, which selects its prices. Only a `kubernetes` member may omit it, and then takes it from
+    /// its Nodes, if they are in a cloud.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub location: Option<LocationEntry>,
-    /// `onPrem`, `onDemand` or `spot`; given together with the location.
+    /// `onPrem`, `onDemand` or `spot`. Give it together with `location`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub price_class: Option<String>,
-    /// `process`, `simulated`, `kubernetes` or `slurm`.
+    /// How the member runs pods: `process` (the default), `kubernetes`, `slurm` or `simulated`. The Cluster's
+    /// `status.capabilities` shows what it can do.
     #[serde(default = "process")]
     pub backend: String,
-    /// Kubeconfig context, for `kubernetes`; none: the current one, or the cluster that the agent runs in.
+    /// The kubeconfig context of a `kubernetes` member. By default it is the current one, or the cluster that the
+    /// agent runs in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub context: Option<String>,
-    /// How fenced Pods of a `kubernetes` member reach its agent; none: it keeps no fence deadlines.
+    /// How the Pods of a `kubernetes` member reach its agent. Fenced jobs and jobs with files need it. See
+    /// docs/operate/kubernetes.md#allow-fencing-and-files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fence: Option<FenceEntry>,
-    /// Volume, in Pod spec syntax, through which Nodes of a `kubernetes` member reach the agent's `datasets` folder.
-    /// Without it, the agent copies datasets into each Pod.
+    /// A volume in Pod syntax, through which the Nodes of a `kubernetes` member reach the agent's `datasets` folder.
+    /// Without it, the agent copies datasets into each Pod. See docs/run/files.md#give-a-kubernetes-cluster-datasets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dataset_volume: Option<Value>,
-    /// The existing storage that jobs may use, by name.
+    /// The existing storage that jobs may use, by name. See docs/run/volumes.md.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub volumes: BTreeMap<String, volumes::VolumeEntry>,
-    /// The uids from which each namespace of a `process` member gets its own user.
+    /// The uids from which each namespace of a `process` member gets its own user. See
+    /// docs/operate/access.md#isolate-teams-on-process-members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uid_range: Option<UidRange>,
-    /// Bytes per second that transfers of datasets may bring in, as a quantity.
+    /// The bytes per second that transfers of datasets may bring in, such as `50Mi`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transfer_limit: Option<String>,
-    /// The limit for fetched datasets and working folders, as a quantity.
+    /// The room for fetched datasets and working folders, such as `500Gi`. By default it is half of the available
+    /// space. The least recently used copies are deleted first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cache_size: Option<String>,
-    /// A name for the disk with the member's datasets. Members with the same one copy from each other's folders.
+    /// A name for the disk with the member's datasets; by default it is detected. Members with the same name copy
+    /// from each other's state folders, so they must see them under the same paths.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shared_disk: Option<String>,
-    /// Variables for all pods, such as proxies and package mirrors.
+    /// Variables for all pods, such as proxies, package mirrors and NCCL's. A job's own variables override them.
+    /// `SSL_CERT_FILE: {file: PATH}` gives pods a file of the agent, and on Kubernetes so does `{content: TEXT}`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub env: BTreeMap<String, Value>,
-    /// The cache that each namespace has on the member.
+    /// The cache that each namespace has on the member. See docs/run/files.md#install-packages-once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub team_cache: Option<site::TeamCacheEntry>,
-    /// Whether pods reach the hub at the agent's addresses; none: the agent judges that.
+    /// Whether pods reach the hub's agents port, so that jobs can submit jobs. By default the agent judges that. See
+    /// docs/run/drivers.md#where-a-driver-can-run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hub_access: Option<bool>,
-    /// The fast network that the pods of gangs get on a `kubernetes` member.
+    /// The fast network that the pods of gangs get on a `kubernetes` member. See docs/operate/gang-network.md.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gang_network: Option<GangNetwork>,
-    /// Whether pods run only on the CPUs near their GPUs.
+    /// `true` keeps each pod of a `process` member on the CPUs near its GPUs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pin_cpus: bool,
-    /// Set if a `process` member runs pods in their images.
+    /// Makes a `process` member run pods in their images. See docs/operate/machines.md#settings.
     #[serde(default, deserialize_with = "images::read", skip_serializing_if = "Option::is_none")]
     pub images: Option<ImagesEntry>,
-    /// Whether a `process` member enforces limits on CPU and memory.
+    /// `true` makes a `process` member enforce limits on CPU and memory.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub limits: bool,
+    /// The settings of a Slurm site. See docs/operate/slurm.md#settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slurm: Option<slurm::SlurmEntry>,
+    /// The labels of the member's Cluster.
     #[serde(default)]
     pub labels: BTreeMap<String, String>,
+    /// The taints of the member's Cluster.
     #[serde(default)]
     pub taints: Vec<TaintEntry>,
+    /// Groups of equal Nodes, whose GPUs are labelled as simulated. A `kubernetes` member takes none.
     #[serde(default)]
     pub nodes: Vec<NodeEntry>,
     /// Whether the member comes from `--simulate` or `--demo`. The agents of such members share one process.
@@ -112,10 +129,11 @@ pub struct MemberEntry {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LocationEntry {
-    /// `aws`, `gcp`, `azure`, `onprem`.
+    /// The provider, such as `aws`, `gcp`, `azure` or `onprem`.
     pub provider: String,
-    /// Region or site.
+    /// The region or site.
     pub region: String,
+    /// The zone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
 }
@@ -124,7 +142,7 @@ pub struct LocationEntry {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FenceEntry {
-    /// `HOST:PORT` at which Pods reach the agent over UDP; it listens on this port.
+    /// The `HOST:PORT` at which Pods reach the agent. The agent listens on this port.
     pub address: String,
     /// An image with `muster` on its PATH.
     pub image: String,
@@ -133,10 +151,12 @@ pub struct FenceEntry {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TaintEntry {
+    /// The key that a job's toleration names.
     pub key: String,
+    /// The value that a job's toleration names.
     #[serde(default)]
     pub value: String,
-    /// `NoSchedule`, `PreferNoSchedule`, `NoExecute`.
+    /// `NoSchedule`, `PreferNoSchedule` or `NoExecute`.
     pub effect: String,
 }
 
@@ -144,13 +164,13 @@ pub struct TaintEntry {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NodeEntry {
-    /// Number of Nodes.
+    /// The number of Nodes.
     pub count: u32,
-    /// CPU per Node, as a quantity.
+    /// The CPUs of each Node, such as `"64"`.
     pub cpu: String,
-    /// Memory per Node, as a quantity.
+    /// The memory of each Node, such as `512Gi`.
     pub memory: String,
-    /// GPUs per Node.
+    /// The GPUs of each Node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gpu: Option<GpuEntry>,
 }
@@ -159,9 +179,9 @@ pub struct NodeEntry {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GpuEntry {
-    /// Model, as GPU feature discovery labels it.
+    /// The model, as GPU feature discovery labels it, such as `NVIDIA-L4`.
     pub model: String,
-    /// Number of GPUs.
+    /// The number of GPUs.
     pub count: u32,
 }
 
@@ -411,85 +431,6 @@ fn parsed(name: &str, text: &str) -> Result<Vec<MemberEntry>, Failure> {
         typed_yaml(text).map_err(|error| Failure::input(format!("{name}: {error}; {SHAPE}")))?;
     check(&file.members).map_err(|reason| Failure::input(format!("{name}: {reason}")))?;
     Ok(file.members)
-}
-
-fn check(members: &[MemberEntry]) -> Result<(), String> {
-    if members.is_empty() {
-        return Err("members: at least one is needed".to_owned());
-    }
-    let one_of = |field: String, value: &str, allowed: &[&str]| {
-        let found = allowed.contains(&value);
-        found.then_some(()).ok_or_else(|| format!("{field}: {value:?} must be one of {}", allowed.join(", ")))
-    };
-    for (i, member) in members.iter().enumerate() {
-        let field = |name: &str| format!("members[{i}].{name}");
-        let good = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-        if member.name.is_empty() || member.name.len() > 63 || !member.name.chars().all(good) {
-            return Err(format!("{}: must be 1 to 63 lower case letters, digits and '-'", field("name")));
-        }
-        if members[..i].iter().any(|other| other.name == member.name) {
-            return Err(format!("{}: {:?} appears twice", field("name"), member.name));
-        }
-        let is_cluster = member.is_cluster();
-        match &member.price_class {
-            Some(class) => one_of(field("priceClass"), class, &["onPrem", "onDemand", "spot"])?,
-            None if is_cluster && member.location.is_none() => {}
-            None => return Err(format!("{}: needed: onPrem, onDemand or spot", field("priceClass"))),
-        }
-        if member.location.is_none() && member.price_class.is_some() {
-            return Err(format!(
-                "{}: needed, such as {{provider: onprem, region: berlin}}",
-                field("location")
-            ));
-        }
-        one_of(field("backend"), &member.backend, &Backend::ALL.map(Backend::word))?;
-        if is_cluster && !member.nodes.is_empty() {
-            return Err(format!(
-                "{}: a kubernetes member has the Nodes of its cluster; leave it out",
-                field("nodes")
-            ));
-        }
-        if !is_cluster && member.context.is_some() {
-            return Err(format!("{}: only a kubernetes member has one; leave it out", field("context")));
-        }
-        if !is_cluster && member.fence.is_some() {
-            return Err(format!("{}: only a kubernetes member needs it; leave it out", field("fence")));
-        }
-        if !is_cluster && member.dataset_volume.is_some() {
-            return Err(format!(
-                "{}: only a kubernetes member needs it; leave it out",
-                field("datasetVolume")
-            ));
-        }
-        if let Some(volume) = &member.dataset_volume
-            && volume.as_object().is_none_or(|sources| sources.len() != 1)
-        {
-            let shape = "one volume in Pod syntax, without a name, such as {nfs: {server: 10.0.0.9, path: /datasets}}";
-            return Err(format!("{}: must be {shape}", field("datasetVolume")));
-        }
-        if let Some(FenceEntry { address, .. }) = &member.fence
-            && address.rsplit_once(':').is_none_or(|(_, port)| port.parse::<u16>().unwrap_or(0) == 0)
-        {
-            return Err(format!("{}: {address:?} must be HOST:PORT", field("fence.address")));
-        }
-        member.cache_bytes().and(member.disk_name()).map_err(|reason| field(&reason))?;
-        member.check_site().map_err(|reason| field(&reason))?;
-        check_uid_range(member).map_err(|rule| format!("{}: {rule}", field("uidRange")))?;
-        for (t, taint) in member.taints.iter().enumerate() {
-            let effects = TaintEffect::ALL.map(TaintEffect::as_str);
-            one_of(field(&format!("taints[{t}].effect")), &taint.effect, &effects)?;
-        }
-    }
-    Ok(())
-}
-
-fn check_uid_range(member: &MemberEntry) -> Result<(), &'static str> {
-    let shares_one_user = member.has(Capability::Programs) && !member.has(Capability::Isolation);
-    match member.uid_range {
-        Some(_) if !shares_one_user => Err("only a process member has one; leave it out"),
-        Some(range) if !range.is_valid() => Err("first and last must be in order, from 1000 to 2147483647"),
-        Some(_) | None => Ok(()),
-    }
 }
 
 #[cfg(test)]

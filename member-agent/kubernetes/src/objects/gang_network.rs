@@ -22,11 +22,15 @@ const GLOO_INTERFACE: &str = "GLOO_SOCKET_IFNAME";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 pub struct GangNetwork {
-    /// The devices of a pod that takes a whole Node, by the names of their resources.
+    /// The devices of a pod that takes a whole Node, such as `vpc.amazonaws.com/efa: 32`.
     pub resources: BTreeMap<String, u64>,
+    /// Annotations for each pod, such as Multus's `k8s.v1.cni.cncf.io/networks`.
     pub annotations: BTreeMap<String, String>,
+    /// Variables for each pod. Write numbers in quotes.
     pub env: BTreeMap<String, String>,
+    /// `true` adds the capability `IPC_LOCK`, which lets a container that runs as root lock any amount of memory.
     pub locked_memory: bool,
+    /// `true` puts a pod into its Node's network, if it takes all GPUs of that Node.
     pub host_network: bool,
 }
 

@@ -19,16 +19,27 @@ const PROCESSES_MAX: u64 = 1 << 22;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 pub struct ImagesEntry {
+    /// `true` runs a command without `--image` on the machine, and not in `busybox`. Any job can ask for that, so
+    /// only `uidRange` then keeps teams apart.
     host_commands: bool,
+    /// The room for unpacked layers, by default half of the disk. The least recently used are deleted first.
     cache_size: Option<String>,
+    /// For each registry, the hosts to try before it.
     mirrors: BTreeMap<String, Vec<String>>,
+    /// The registries that have no TLS.
     plain_http: Vec<String>,
+    /// A PEM file with further certificate authorities.
     certificates: Option<PathBuf>,
+    /// A Docker `config.json` that serves all jobs. It may name credential helpers.
     logins: Option<PathBuf>,
+    /// Folders of the machine that every container sees. Only `uidRange` keeps teams apart in them.
     shared: Vec<SharedEntry>,
+    /// `true` gives every container `/dev/infiniband`.
     rdma: bool,
+    /// The folders with CDI files, by default `/etc/cdi` and `/var/run/cdi`.
     cdi_folders: Vec<PathBuf>,
-    /// Older agents refuse an entry with this field.
+    /// The limit on a container's processes and threads, by default a quarter of the machine's.
+    // Older agents refuse an entry with this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     max_processes: Option<u64>,
 }
@@ -36,7 +47,9 @@ pub struct ImagesEntry {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct SharedEntry {
+    /// The folder.
     path: PathBuf,
+    /// `true` lets containers write to it.
     #[serde(default)]
     writable: bool,
 }

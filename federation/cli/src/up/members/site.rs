@@ -18,8 +18,10 @@ const FILES_BYTES_MAX: usize = 1_000_000;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TeamCacheEntry {
+    /// The size of each cache, by default `50Gi`.
     #[serde(skip_serializing_if = "Option::is_none")]
     size: Option<String>,
+    /// A class that allows ReadWriteMany. A `kubernetes` member has no caches without it.
     #[serde(skip_serializing_if = "Option::is_none")]
     storage_class: Option<String>,
 }

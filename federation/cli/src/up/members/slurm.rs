@@ -14,13 +14,20 @@ use crate::verbs::parse_duration;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 pub struct SlurmEntry {
-    /// A namespace without settings has the site's defaults.
+    /// The options of `sbatch` for each namespace. A namespace without options has the user's default account, and
+    /// every partition that is open to it.
     namespaces: BTreeMap<String, Option<Charge>>,
+    /// Muster's GPU model for each GPU type of Slurm, or for each partition. By default it is the type in capitals.
     gpu_models: BTreeMap<String, String>,
+    /// Shell lines that run before the pods of each allocation.
     setup: Vec<String>,
+    /// `true` runs all commands directly, whichever image a job names.
     ignore_images: bool,
+    /// The time after which a waiting job leaves, if another member can take it. The default is `10m`.
     max_wait: Option<String>,
+    /// A time limit for allocations, below that of the site.
     max_time: Option<String>,
+    /// The time between two calls of `squeue`. The default is `15s`.
     interval: Option<String>,
 }
 

@@ -17,17 +17,21 @@ const SOURCES: [&str; 9] =
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct VolumeEntry {
-    /// Its folder on a machine or Slurm site.
+    /// The volume's folder on a machine or Slurm site.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     path: Option<String>,
+    /// `true` keeps jobs from writing. Read-only volumes of one name count as copies, and a job takes the cheapest.
     #[serde(default)]
     read_only: bool,
-    /// Whether other members have the very same storage under this name.
+    /// `true` says that other members have the very same writable storage under this name.
     #[serde(default)]
     shared: bool,
+    /// The namespaces whose jobs may use the volume. Name at least one; `["*"]` stands for all.
     #[serde(default)]
     namespaces: Vec<String>,
-    /// Its source on a cluster. Any unknown field ends up here too.
+    /// The storage on a `kubernetes` member, as one source in Pod syntax, such as `persistentVolumeClaim: {claimName:
+    /// scratch}`.
+    // Any unknown field ends up here too.
     #[serde(flatten)]
     source: BTreeMap<String, Value>,
 }

@@ -8,12 +8,14 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 pub struct BackupConfig {
-    /// The absolute path of a folder, or the URL of a bucket with a prefix.
+    /// The URL of a bucket with a prefix of its own, or the absolute path of a private folder that all replicas
+    /// mount.
     pub to: String,
-    /// The times, as in a crontab.
+    /// The times, as in a crontab. The default is `0 3 * * *`.
     pub schedule: String,
+    /// The time zone of the schedule, by default `UTC`.
     pub time_zone: String,
-    /// The number of backups that are kept.
+    /// The number of backups that are kept, by default 14.
     pub keep: usize,
 }
 

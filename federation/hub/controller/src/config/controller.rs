@@ -28,42 +28,44 @@ pub const START_PATIENCES_SECONDS: RangeInclusive<u16> = 10..=3_600;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ControllerConfig {
-    /// Name of this replica, one of `replicas`. Omitted if all replicas share one file; `--name` then supplies it.
+    /// The name of this replica, one of `replicas`. If all replicas share one file, omit it and pass `--name`.
     #[serde(default)]
     pub name: String,
-    /// The federation id: 32 hexadecimal digits. Every data folder records it.
+    /// The federation's id: 32 hexadecimal digits. Every data folder records it.
     pub cluster_id: String,
-    /// Folder of this replica's log, snapshots and history.
+    /// The folder of this replica's log, snapshots and history.
     pub data_dir: PathBuf,
-    /// The replicas, this one included. A new hub has 1, 3 or 5. Once they have changed, the hub's own list counts.
+    /// All replicas, this one included. A new hub has 1, 3 or 5. After a change, the hub's own list counts; see
+    /// docs/operate/replicas.md.
     pub replicas: Vec<ReplicaConfig>,
-    /// Whether the hub exists already, so that this replica never founds one from an empty folder.
+    /// `true` says that the hub exists already, so that this replica never founds a new one from an empty folder.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub join: bool,
-    /// Address of the health and metrics port; plain HTTP.
+    /// The address for health checks and metrics. It serves plain HTTP.
     pub ops: SocketAddr,
     /// A file with the bearer token that `/metrics` demands. Without it, everybody who reaches the port may read them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ops_token_file: Option<PathBuf>,
-    /// The local address to listen on, if peers reach this replica by name or through a proxy's address.
+    /// The local address to listen on. It is required if peers reach this replica by a name, or through a proxy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub listen: Option<IpAddr>,
     /// Whether the API also listens on 127.0.0.1, where `kubectl port-forward` reaches a Pod. Only a flag sets it.
     #[serde(skip)]
     pub loopback_api: bool,
-    /// Additional names and addresses that clients use for the hub, included in its certificates.
+    /// Further names and addresses that clients use for the hub. Its certificates include them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub names: Vec<String>,
-    /// Retention limits of history.
+    /// How much history the replica keeps.
     #[serde(default)]
     pub history: HistoryConfig,
-    /// How burst pools run Terraform.
+    /// How burst pools run Terraform. See docs/operate/burst.md.
     #[serde(default)]
     pub terraform: TerraformConfig,
-    /// The keys that Secrets and the certificate authority are sealed with; `keys/secrets.key` in `data_dir` if not given.
+    /// The file with the keys that seal Secrets and the certificate authority. The default is `keys/secrets.key` in
+    /// `dataDir`. See docs/run/secrets.md#keep-the-key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secrets_key: Option<PathBuf>,
-    /// The sealed authorities of a new hub: a replica starts with them until `data_dir` has a copy of the hub's own.
+    /// The sealed certificate authority of a new hub. The replica uses it while `dataDir` has no `authority.sealed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authority: Option<PathBuf>,
     /// The folders and URLs that feeds of PriceBooks may read, each with everything below it.
@@ -75,19 +77,22 @@ pub struct ControllerConfig {
     /// The URLs that the stop conditions of game days may ask, each with everything below it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub probe_urls: Vec<String>,
-    /// MiB of finished jobs that stay in memory; older ones move to disk. Absent: 256.
+    /// The MiB of finished jobs that stay in memory, by default 256. Older ones move to disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub finished_jobs_memory_mib: Option<u32>,
-    /// How long the leader may be silent before this replica starts an election. Absent: 300.
+    /// How long the leader may be silent before an election: 300 (the default) to 2,000. Raise it if slow disks or
+    /// distant replicas cause elections; a failover takes up to twice this time. All replicas need the same value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub election_timeout_ms: Option<u16>,
-    /// How long a member may fail to start a job before the job moves to another. Absent: 60.
+    /// How long a member may fail to start a job before the job moves to another: 10 to 3,600, by default 60. All
+    /// replicas need the same value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_patience_seconds: Option<u16>,
-    /// The file store.
+    /// The file store. See docs/operate/store.md.
     #[serde(default, skip_serializing_if = "StoreConfig::is_default")]
     pub store: StoreConfig,
-    /// The destination and times of backups. Without them, the hub takes none by itself.
+    /// The destination and times of backups. Without them, the hub takes none by itself. See
+    /// docs/operate/backup.md#back-up-on-a-schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backups: Option<BackupConfig>,
 }
@@ -96,17 +101,17 @@ pub struct ControllerConfig {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TerraformConfig {
-    /// The program; without it `MUSTER_TERRAFORM`, or `terraform` or `tofu` on PATH.
+    /// The program. The default is `MUSTER_TERRAFORM`, and else `terraform` or `tofu` on the PATH.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub program: Option<PathBuf>,
-    /// Folder below which process members keep their state unless their pool says otherwise; without it `burst` in the
-    /// data folder.
+    /// The folder below which process members keep their state, unless their pool names another. The default is
+    /// `burst` in `dataDir`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub root: Option<PathBuf>,
-    /// Folder with one subfolder per custom module; without it `MUSTER_TERRAFORM_MODULES`, or none.
+    /// A folder with one subfolder for each custom module. The default is `MUSTER_TERRAFORM_MODULES`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub modules: Option<PathBuf>,
-    /// A filesystem mirror of providers; without it `MUSTER_TERRAFORM_PROVIDERS`, or the registry.
+    /// A filesystem mirror of providers. The default is `MUSTER_TERRAFORM_PROVIDERS`, and else the public registry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub providers: Option<PathBuf>,
 }
@@ -146,12 +151,13 @@ fn folder(given: Option<&PathBuf>, variable: &str) -> Option<PathBuf> {
 pub struct ReplicaConfig {
     /// The raft id: at least 1, and never reused.
     pub id: u64,
+    /// The replica's name.
     pub name: String,
-    /// Address of the API port.
+    /// The address of its port for users.
     pub api: Address,
-    /// Address of the agents port.
+    /// The address of its port for members.
     pub agents: Address,
-    /// Address of the raft port.
+    /// The address of its port for the other replicas.
     pub raft: Address,
 }
 

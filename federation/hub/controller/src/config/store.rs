@@ -13,19 +13,20 @@ pub(crate) const STORE_FOLDER: &str = "store";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 pub struct StoreConfig {
-    /// `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX` or `az://CONTAINER/PREFIX`. Absent: `store` in each data folder.
+    /// `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX` or `az://CONTAINER/PREFIX`. Without it, each replica keeps the
+    /// files in `store` in its data folder.
     pub bucket: Option<String>,
     /// Each `PROVIDER/REGION` in which the store has bytes. Transfers are priced from the first.
     pub regions: Vec<String>,
-    /// The limit for all namespaces together.
+    /// The limit for all namespaces together, by default 102400.
     pub max_mib: u32,
-    /// The quota of each namespace.
+    /// The quota of each namespace, by default 20480.
     pub namespace_mib: u32,
-    /// The free space that the store leaves on a replica's disk.
+    /// The free space that the store leaves on a replica's disk, by default 2048.
     pub reserve_mib: u32,
-    /// The retention of outputs.
+    /// How long outputs are kept, by default 720.
     pub output_hours: u32,
-    /// The retention of a working folder after its last use.
+    /// How long a working folder is kept after its last use, by default 168.
     pub workdir_hours: u32,
     /// The URLs that teams' Secrets may name as endpoints, besides those of the three clouds.
     pub endpoints: Vec<String>,

@@ -24,8 +24,11 @@ use super::stream::{Page, Stream, StreamConfig, write_by_rename};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct HistoryConfig {
+    /// The audit log, by default 400 days and 1 GiB.
     pub audit: StreamConfig,
+    /// The records of cost, by default 400 days and 512 MiB.
     pub ledger: StreamConfig,
+    /// Events, by default 14 days and 256 MiB.
     pub events: StreamConfig,
 }
 

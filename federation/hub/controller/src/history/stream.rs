@@ -313,8 +313,8 @@ pub fn write_by_rename(path: &Path, bytes: &[u8]) -> io::Result<()> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct StreamConfig {
-    /// Older segments are deleted, measured by the log's clock.
+    /// The age above which segments are deleted, by the clock of the hub's log.
     pub keep_ms: u64,
-    /// Above this size, the oldest segments are deleted.
+    /// The size above which the oldest segments are deleted.
     pub max_bytes: u64,
 }
