@@ -243,3 +243,15 @@ kubectl -n speech wait --timeout 1m --for condition=Complete job/talk
 muster team connect speech | on 2 kubectl apply -f -
 on 2 kubectl -n speech wait --timeout 2m --for condition=Complete job/talk
 ran 1 talk
+
+echo "== Disconnecting a cluster removes its jobs, and spares those of the team's other cluster"
+on 1 kubectl patch multikueueconfig/muster --type merge -p '{"spec": {"clusters": ["muster"]}}'
+start last 1
+muster team connect vision --cluster lab | on 1 kubectl create --dry-run=client -o json -f - |
+    jq -r 'select(.kind == "Secret") | .stringData.kubeconfig' >lab.kubeconfig
+hub get workloads --selector $origin -o json |
+    jq '.items[] | select(.metadata.name | startswith("job-last")) | {apiVersion, kind, spec, metadata: {name: "of-lab", labels: .metadata.labels}}' |
+    hub --kubeconfig lab.kubeconfig create -f -
+eval "$(documented $page 'muster user revoke')"
+eventually refuses NotFound hub get job/last
+hub get workload/of-lab job/urgent

@@ -44,8 +44,9 @@ const REPLICA: Format = Format {
 const MEMBER_INTRODUCTION: &str = "\
 # A member's entry
 
-An entry describes one member: where it is, how it runs pods, and what it offers. `muster agent` and `muster cluster join`
-read one with `--members-entry FILE`, and `muster up --members FILE` reads a list of them under `members:`.
+An entry describes one member: where it is, how it runs pods, and what it offers. `muster agent` reads one with
+`--members-entry FILE`, and so does `muster cluster join` with `--ssh` or `--kubernetes`. `muster up --members FILE` reads a
+list of them under `members:`.
 
 ```yaml
 name: onprem-paris

@@ -305,7 +305,7 @@ impl Reply {
                 Failure::credential(message)
             }
             StatusCode::UNAUTHORIZED => Failure::credential(format!(
-                "the hub does not know the credential in the kubeconfig ({message}); use a kubeconfig for this hub, or another --context"
+                "the hub does not know the credential in the kubeconfig ({message}); ask for a new one, or choose this hub's with --kubeconfig or --context"
             )),
             StatusCode::FORBIDDEN => Failure::credential(message),
             StatusCode::BAD_REQUEST | StatusCode::UNPROCESSABLE_ENTITY => Failure::input(message),

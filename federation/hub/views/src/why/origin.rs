@@ -30,7 +30,7 @@ pub fn of_workload(workload: &Object) -> Explanation {
     let summary = match stage {
         Stage::Pending => {
             let reason = message(&status, Stage::Admitted.word()).unwrap_or("it has not had its turn");
-            format!("is not admitted, so another worker may take it; {reason}")
+            format!("is not admitted by the hub; {reason}")
         }
         Stage::Admitted => "is admitted, but its manager has not created the job yet".to_owned(),
         Stage::Evicted | Stage::Finished => {
@@ -45,7 +45,7 @@ pub fn of_workload(workload: &Object) -> Explanation {
     Explanation {
         job: format!("{}/{}", key.namespace, key.name),
         kind: key.work().map_or("Workload", |(_, kind)| kind).to_owned(),
-        phase: words::JobPhase::External,
+        phase: words::JobPhase::Waiting,
         summary,
         cost: MicroUsd(0).to_string(),
         origin: Some(sent_as(workload)),

@@ -276,7 +276,7 @@ fn follow(facts: &Facts, job: Option<&Object>, state: &State, now: TimeMs) -> Op
     let workload = facts.key().clone();
     match jobs::follow(facts, job, state, now) {
         Ok(Next::Nothing) => None,
-        Ok(Next::Write(command)) => Some(write(facts, vec![command])),
+        Ok(Next::Write(command)) => Some(write(facts, vec![*command])),
         Ok(Next::HandBack) => {
             let subject = Subject::Overdue(job?.key.clone());
             Some(Output::Ask(Question { workload, subject, behind: VecDeque::new(), may_rent: false }))
@@ -334,7 +334,9 @@ fn check_replaceable(namesake: &Object) -> Result<(), String> {
         return Err(format!("the earlier {key} is still being stopped"));
     }
     if !dispatch::is_left(namesake) {
-        return Err(format!("{key} exists at the hub; delete it there, or give the job another name"));
+        return Err(format!(
+            "{key} exists at the hub; this job waits until that one is deleted, so give it another name"
+        ));
     }
     if namesake.job().is_some_and(|job| !job.missing_outputs.is_empty()) {
         return Err(format!(

@@ -19,23 +19,29 @@ pub const SHORTEST_RUN: DurationMs = DurationMs::from_secs(5);
 /// The next step for an admitted Workload.
 pub enum Next {
     Nothing,
-    Write(Command),
+    Write(Box<Command>),
     /// The job has waited too long, unless the planner is about to start it.
     HandBack,
+}
+
+impl Next {
+    fn write(command: Command) -> Next {
+        Next::Write(Box::new(command))
+    }
 }
 
 /// Decides on a Workload that is neither pending nor finished. The error is a refusal to change its job.
 pub fn follow(facts: &Facts, object: Option<&Object>, state: &State, now: TimeMs) -> Result<Next, String> {
     let workload = &facts.workload;
     let Some((object, job)) = object.and_then(|object| Some((object, object.job()?))) else {
-        return Ok(eviction(facts, now).map_or(Next::Nothing, Next::Write));
+        return Ok(eviction(facts, now).map_or(Next::Nothing, Next::write));
     };
     if let JobPhase::Finished(end) = &job.phase {
         let is_early = now.since(object.meta.created) < SHORTEST_RUN;
-        return Ok(if is_early { Next::Nothing } else { Next::Write(status::finish(workload, end, now)) });
+        return Ok(if is_early { Next::Nothing } else { Next::write(status::finish(workload, end, now)) });
     }
     if facts.stage == Stage::Admitted && !facts.has_had_job {
-        return Ok(Next::Write(status::note_job(workload, object, now)));
+        return Ok(Next::write(status::note_job(workload, object, now)));
     }
     if object.meta.deletion.is_some() {
         return Ok(Next::Nothing);
@@ -51,19 +57,19 @@ pub fn follow(facts: &Facts, object: Option<&Object>, state: &State, now: TimeMs
         return Ok(Next::Nothing);
     };
     let relabelled = edit(object, state, |job| job["metadata"]["labels"][dispatch::CLASS] = json!(wanted))?;
-    Ok(Next::Write(Command::Put(Box::new(relabelled))))
+    Ok(Next::write(Command::Put(Box::new(relabelled))))
 }
 
 /// Stops the job, and reports the eviction only after its pods have ended. The manager waits for that report before it
 /// sends the job to another worker, so the job never runs in two places.
 fn stop(facts: &Facts, object: &Object, job: &Job, state: &State, now: TimeMs) -> Result<Next, String> {
     if !dispatch::is_handed_back(object) {
-        return suspension(object, state).map(Next::Write);
+        return suspension(object, state).map(Next::write);
     }
     if job.is_live() && !mutant!(evicted_before_pods_end) {
         return Ok(Next::Nothing);
     }
-    Ok(eviction(facts, now).map_or(Next::Nothing, Next::Write))
+    Ok(eviction(facts, now).map_or(Next::Nothing, Next::write))
 }
 
 /// Returns the eviction that is still to be reported for a Workload whose job is stopped or gone.

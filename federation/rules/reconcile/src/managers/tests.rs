@@ -83,7 +83,7 @@ impl World {
         }
     }
 
-    fn offer_as(&mut self, manager: &str, key: Key, priority: i32, annotations: Value) {
+    fn offer_as(&mut self, manager: &str, key: Key, priority: i32, annotations: &Value) {
         let spec =
             json!({"priority": priority, "podSets": [{"name": "main", "count": 1, "template": template()}]});
         let metadata = json!({"labels": {ORIGIN: "multikueue"}, "annotations": annotations});
@@ -91,7 +91,7 @@ impl World {
     }
 
     fn offer(&mut self, job: &str) {
-        self.offer_as("vision", workload_key(job), 0, json!({}));
+        self.offer_as("vision", workload_key(job), 0, &json!({}));
     }
 
     /// Creates the job as a manager does. With no completions, it finishes at once.
@@ -193,7 +193,7 @@ fn a_queue_admits_one_workload_at_a_time_by_priority() {
     world.offer("old");
     world.pass(SECOND);
     assert_eq!(world.stages(&["old"]), "Pending", "other workers have a head start");
-    world.offer_as("vision", workload_key("urgent"), 5, json!({}));
+    world.offer_as("vision", workload_key("urgent"), 5, &json!({}));
     world.outlook = Outlook::Waits;
     world.pass(HEAD_START);
     assert_eq!(world.facts("old").message, "the planner's reason");
@@ -214,7 +214,7 @@ fn an_absent_manager_holds_up_only_itself() {
     world.offer("first");
     world.pass(HEAD_START);
     world.offer("second");
-    world.offer_as("speech", workload_key("other"), 0, json!({}));
+    world.offer_as("speech", workload_key("other"), 0, &json!({}));
     world.pass(HEAD_START);
     assert_eq!(world.stages(&["first", "second", "other"]), "Admitted Pending Pending");
     world.pass(TURN);
@@ -258,7 +258,7 @@ fn a_managers_eviction_is_reported_after_the_pods_have_ended() {
     assert!(shown(&world).is_string(), "a start time that came and went would be invalid at the manager");
     world.ask_for_stop(&workload_key("one"));
     let Next::Write(suspension) = world.next_if(|_| {}) else { panic!("it is suspended") };
-    world.apply(suspension);
+    world.apply(*suspension);
     assert!(matches!(world.next_if(|job| job.attempt = Some(attempt())), Next::Nothing));
 
     world.pass(SECOND);
@@ -310,12 +310,12 @@ fn a_workload_that_cannot_run_says_why_and_holds_up_no_other() {
     let mut world = World::new();
     world.create("dana", Key::job("a", "taken"), json!({"spec": {"template": template()}})).unwrap();
     world.offer("taken");
-    world.offer_as("vision", workload_key("group"), 0, json!({"kueue.x-k8s.io/is-group-workload": "true"}));
+    world.offer_as("vision", workload_key("group"), 0, &json!({"kueue.x-k8s.io/is-group-workload": "true"}));
     world.offer_as(
         "vision",
         workload_key("set"),
         0,
-        json!({"kueue.x-k8s.io/job-owner-gvk": "apps/v1, Kind=StatefulSet"}),
+        &json!({"kueue.x-k8s.io/job-owner-gvk": "apps/v1, Kind=StatefulSet"}),
     );
     world.offer("usual");
     world.pass(HEAD_START);
@@ -347,14 +347,14 @@ fn a_leader_worker_set_has_a_group_for_each_admitted_workload() {
     });
     let key = Key::new(kinds::LEADER_WORKER_SET, "a", "serve");
     let groups = |world: &World| render::body(&world.get(&key))["spec"]["replicas"].clone();
-    world.offer_as("vision", workload_key("first"), 0, owner.clone());
+    world.offer_as("vision", workload_key("first"), 0, &owner);
     world.pass(HEAD_START);
     let pod = json!({"spec": {"containers": template()["spec"]["containers"]}});
     let spec = json!({"replicas": 5, "leaderWorkerTemplate": {"workerTemplate": pod}});
     world.create("vision", key.clone(), json!({"spec": spec})).unwrap();
     assert_eq!(groups(&world), 1);
 
-    world.offer_as("vision", workload_key("second"), 0, owner);
+    world.offer_as("vision", workload_key("second"), 0, &owner);
     world.pass(HEAD_START);
     assert_eq!(groups(&world), 2);
     world.ask_for_stop(&workload_key("second"));

@@ -37,7 +37,7 @@ pub struct ConnectArgs {
     #[arg(long, value_name = "NAME", default_value = "kueue-system", value_parser = dns_label)]
     kueue_namespace: String,
     /// Lifetime of the credential, at most 365d
-    #[arg(long, value_name = "DURATION", default_value = "365d", value_parser = parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "365d", value_parser = lifetime)]
     ttl: DurationMs,
     #[command(flatten)]
     hub: HubArgs,
@@ -130,17 +130,20 @@ impl ConnectArgs {
         let bindings = items(api, &format!("/apis/{RBAC}/v1/rolebindings?labelSelector={selector}")).await?;
         let members =
             bindings.iter().filter(|binding| binding["metadata"]["name"] == format!("{team}:members"));
-        let mut namespaces: Vec<String> =
+        let namespaces: Vec<String> =
             members.map(|binding| text(&binding["metadata"]["namespace"])).collect();
-        let mut advice = format!("run `muster team add {team}`");
-        if let Some(only) = &self.hub.namespace {
-            namespaces.retain(|namespace| namespace == only);
-            advice = format!("run `muster team add {team} -n {only}`");
-        }
         if namespaces.is_empty() {
-            return Err(Failure::negative(format!("team {team} has no such namespace at the hub; {advice}")));
+            return Err(Failure::negative(format!(
+                "the hub has no team {team}; check the name, or run `muster team add {team}`"
+            )));
         }
-        Ok(namespaces)
+        match &self.hub.namespace {
+            None => Ok(namespaces),
+            Some(only) if namespaces.contains(only) => Ok(vec![only.clone()]),
+            Some(_) => {
+                Err(Failure::negative(format!("--namespace: team {team} has only {}", namespaces.join(", "))))
+            }
+        }
     }
 
     /// Returns the LocalQueues that the hub lacks. A job keeps the name of its queue, so both sides need one of that name.
@@ -148,6 +151,10 @@ impl ConnectArgs {
         let all = items(api, &format!("/apis/{KUEUE}/localqueues")).await?;
         let cluster_queues = items(api, &format!("/apis/{KUEUE}/clusterqueues")).await?;
         if all.is_empty() && cluster_queues.is_empty() && self.queue.is_none() {
+            screen::warn(
+                "muster: warning: the hub has no queues, so no quota limits this team. To set one, run `muster queue \
+                 create`, and then this command again",
+            );
             return Ok(Vec::new());
         }
         let mut new = Vec::new();
@@ -200,7 +207,8 @@ fn no_queue(namespace: &str, own: &[&Value]) -> Failure {
     }
     let names: Vec<String> = own.iter().map(|queue| text(&queue["metadata"]["name"])).collect();
     Failure::negative(format!(
-        "--queue: name one of the LocalQueues in namespace {namespace}: {}",
+        "--queue: name one of the LocalQueues in namespace {namespace}: {}. If the team's namespaces need different \
+         ones, connect each with --namespace",
         names.join(", ")
     ))
 }
@@ -219,6 +227,12 @@ fn dns_label(text: &str) -> Result<String, String> {
         Some(rule) => Err(rule),
         None => Ok(text.to_owned()),
     }
+}
+
+fn lifetime(text: &str) -> Result<DurationMs, String> {
+    let duration = parse_duration(text).map_err(|error| error.to_string())?;
+    let allowed = DurationMs::from_secs(1)..=DurationMs::from_secs(365 * 24 * 3600);
+    if allowed.contains(&duration) { Ok(duration) } else { Err("must be from 1s to 365d".to_owned()) }
 }
 
 fn https_address(text: &str) -> Result<String, &'static str> {

@@ -44,14 +44,14 @@ pub fn text(kubeconfig: &Value, kueue_namespace: &str, namespaces: &[String]) ->
     let parameters = json!({"apiGroup": "kueue.x-k8s.io", "kind": "MultiKueueConfig", "name": NAME});
     let mut objects = vec![
         secret,
-        object("MultiKueueCluster", json!({"clusterSource": source})),
-        object("MultiKueueConfig", json!({"clusters": [NAME]})),
+        object("MultiKueueCluster", &json!({"clusterSource": source})),
+        object("MultiKueueConfig", &json!({"clusters": [NAME]})),
         object(
             "AdmissionCheck",
-            json!({"controllerName": "kueue.x-k8s.io/multikueue", "parameters": parameters}),
+            &json!({"controllerName": "kueue.x-k8s.io/multikueue", "parameters": parameters}),
         ),
-        object("ResourceFlavor", json!({})),
-        object("ClusterQueue", cluster_queue(namespaces)),
+        object("ResourceFlavor", &json!({})),
+        object("ClusterQueue", &cluster_queue(namespaces)),
     ];
     objects.extend(namespaces.iter().map(|namespace| local_queue(namespace, NAME)));
     let mut text = HEADER.to_owned();
@@ -63,7 +63,7 @@ pub fn text(kubeconfig: &Value, kueue_namespace: &str, namespaces: &[String]) ->
 }
 
 pub fn local_queue(namespace: &str, cluster_queue: &str) -> Value {
-    let mut queue = object("LocalQueue", json!({"clusterQueue": cluster_queue}));
+    let mut queue = object("LocalQueue", &json!({"clusterQueue": cluster_queue}));
     queue["metadata"]["namespace"] = json!(namespace);
     queue
 }
@@ -82,6 +82,6 @@ fn cluster_queue(namespaces: &[String]) -> Value {
     })
 }
 
-fn object(kind: &str, spec: Value) -> Value {
+fn object(kind: &str, spec: &Value) -> Value {
     json!({"apiVersion": KUEUE, "kind": kind, "metadata": {"name": NAME}, "spec": spec})
 }

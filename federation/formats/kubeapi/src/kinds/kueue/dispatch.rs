@@ -8,6 +8,7 @@ use muster_model::{Job, Key, Object, Principal, TimeMs, annotation, kinds};
 use serde_json::{Value, json};
 
 pub use super::labels::{CLASS, MIN_PARALLELISM, QUEUE};
+use crate::access::split_audit_name;
 use crate::field::FieldError;
 use crate::kinds::stored::select;
 use crate::kinds::stored::written_status::holding;
@@ -88,10 +89,12 @@ pub fn is_left(job: &Object) -> bool {
     is_finished && select::annotation(job, annotation::LEFT_BY_MANAGER) == Some(job.meta.uid.to_string())
 }
 
-/// Whether a manager has created an object, and has not deleted it.
+/// Whether a manager has created an object, and has not deleted it. Whoever impersonates the manager counts as it.
 pub fn belongs_to(object: &Object, manager: &Principal) -> bool {
+    let Some(creator) = &object.meta.creator.0 else { return false };
+    let is_same_user = split_audit_name(creator.as_str()).0 == split_audit_name(manager.as_str()).0;
     let is_derived = object.key.is(kinds::WORKLOAD) && object.job().is_some();
-    object.meta.creator.0.as_ref() == Some(manager) && !is_derived && !is_left(object)
+    is_same_user && !is_derived && !is_left(object)
 }
 
 /// Returns the key that a Workload's job is expected to have. Kueue names a Workload `KIND-JOB-HASH`, and shortens long

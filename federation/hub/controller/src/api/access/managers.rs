@@ -57,7 +57,7 @@ pub fn check_deletion(call: &Call, key: &Key) -> Result<(), Status> {
     let Some(name) = dispatch::owning_workload(&job) else { return Ok(()) };
     let Some(workload) = state.get(&Key::new(kinds::WORKLOAD, &key.namespace, name)) else { return Ok(()) };
     let Some(manager) = &workload.meta.creator.0 else { return Ok(()) };
-    if *manager == call.user.principal() || job.meta.creator != workload.meta.creator {
+    if dispatch::belongs_to(workload, &call.user.principal()) || job.meta.creator != workload.meta.creator {
         return Ok(());
     }
     let reason = format!(

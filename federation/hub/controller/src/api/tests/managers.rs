@@ -1,6 +1,7 @@
 //! The API as a MultiKueue manager sees it: its own objects only, and its Workloads unchanged.
 
 use http::header::CONTENT_TYPE;
+use muster_kubeapi::access::MASTERS;
 use muster_kubeapi::kinds::dispatch::{MANAGERS, ORIGIN, STOP_REQUEST};
 use muster_model::level;
 use serde_json::{Value, json};
@@ -72,6 +73,20 @@ async fn a_manager_sees_and_deletes_only_its_own() {
     assert_eq!(world.manager("one", "GET", "/api/v1/secrets", "").await.code, 403);
     world.ask("DELETE", &format!("{BINDINGS}/managers"), "").await;
     assert_eq!(world.manager("one", "GET", &everywhere, "").await.code, 403);
+}
+
+#[tokio::test]
+async fn an_administrator_who_impersonates_a_manager_deletes_only_its_workloads() {
+    let world = with_managers().await;
+    for manager in ["one", "two"] {
+        world.manager(manager, "POST", WORKLOADS, workload(manager)).await;
+    }
+    let as_one =
+        || by("eve", &[MASTERS]).header("Impersonate-User", "one").header("Impersonate-Group", MANAGERS);
+    assert_eq!(names(&world.ask_as(as_one(), "GET", WORKLOADS, "").await), ["one"]);
+    for (name, code) in [("one", 200), ("two", 404)] {
+        assert_eq!(world.ask_as(as_one(), "DELETE", &format!("{WORKLOADS}/{name}"), "").await.code, code);
+    }
 }
 
 #[tokio::test]

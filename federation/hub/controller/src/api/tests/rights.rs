@@ -53,7 +53,13 @@ impl World {
         self.add(BINDINGS, binding("dana", "Role", name)).await;
     }
 
-    async fn ask_as(&self, head: Builder, method: &str, path: &str, body: impl ToString) -> Answer {
+    pub(super) async fn ask_as(
+        &self,
+        head: Builder,
+        method: &str,
+        path: &str,
+        body: impl ToString,
+    ) -> Answer {
         self.send(head.method(method).uri(path).body(body.to_string().into()).unwrap()).await
     }
 
