@@ -99,6 +99,11 @@ async fn messages_speak_of_what_the_user_wrote() {
 }
 
 #[tokio::test]
+async fn a_followed_log_has_later_replicas() {
+    passes("replica_logs").await;
+}
+
+#[tokio::test]
 async fn curves_and_outputs_are_seen_while_a_job_runs() {
     passes("curves").await;
 }

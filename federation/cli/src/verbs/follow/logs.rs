@@ -1,13 +1,13 @@
 //! `muster logs`: the log of a job or of a pod.
 
 mod follow;
+mod replicas;
 mod stored;
 mod streams;
 
 use std::time::Duration;
 
 use clap::Args;
-use futures::{StreamExt, TryStreamExt};
 use http::{Method, StatusCode};
 use muster_model::label;
 use serde_json::Value;
@@ -19,7 +19,7 @@ use self::streams::LogStreams;
 use super::tracked_job::outcome;
 use crate::client::Api;
 use crate::exit::{Exit, Failure};
-use crate::verbs::data::servers::{self, Server};
+use crate::verbs::data::servers::Server;
 use crate::verbs::input::pick::{JobName, WORK, WorkKind};
 use crate::verbs::jobs::pipeline_steps;
 use crate::verbs::print::screen;
@@ -30,13 +30,13 @@ use muster_api::url::{escape, with_query};
 /// Arguments of `muster logs`.
 #[derive(Args)]
 pub struct LogsArgs {
-    /// job/NAME, jobset/NAME, deployment/NAME, isvc/NAME, pipelinerun/RUN with --step, or POD
+    /// job/NAME, jobset/NAME, deployment/NAME, isvc/NAME, pipelinerun/RUN with --step, or the name of a pod or Job
     #[arg(value_name = "job/NAME|POD")]
     what: String,
     /// The step of a pipelinerun/RUN
     #[arg(long, value_name = "NAME")]
     step: Option<String>,
-    /// Stream the log until it ends, including a job's later pods
+    /// Stream the log until it ends, including later pods and replicas
     #[arg(short, long)]
     follow: bool,
     /// Only the last lines
@@ -167,7 +167,10 @@ pub async fn run(mut args: LogsArgs) -> anyhow::Result<Exit> {
         timestamps: args.timestamps,
     };
     if let Some(server) = Server::parse(&args.what) {
-        return replicas(&api, &part, &server, args.prefix).await;
+        return replicas::print(&api, &part, &server, args.prefix).await;
+    }
+    if !args.what.contains('/') && names_a_job(&api, &part, &args.what).await? {
+        args.what.insert_str(0, "job/");
     }
     match args.what.split_once('/') {
         Some(("pod" | "pods" | "po", _)) | None if args.all_ranks => {
@@ -197,26 +200,14 @@ async fn pod(api: &Api, part: &LogPart, name: &str, prefix: bool) -> anyhow::Res
     Ok(Exit::Done)
 }
 
-/// Prints the logs of the present replicas that have started: in turn, or side by side while it follows them.
-async fn replicas(api: &Api, part: &LogPart, server: &Server<'_>, prefix: bool) -> anyhow::Result<Exit> {
-    let mut pods = server.replicas(api).await?;
-    if pods.is_empty() {
-        return Err(Failure::negative(server.why_none(api).await?).into());
+/// Whether a bare name is that of a Job. A pod of that name comes first, as with kubectl.
+async fn names_a_job(api: &Api, part: &LogPart, name: &str) -> Result<bool, Failure> {
+    let pod = format!("/api/v1/namespaces/{}/pods/{}", escape(&part.namespace), escape(name));
+    if api.request(Method::GET, &pod, None).await?.status != StatusCode::NOT_FOUND {
+        return Ok(false);
     }
-    // Without any log, the hub's error says why.
-    if pods.iter().any(|pod| has_started(&pod["status"])) {
-        pods.retain(|pod| has_started(&pod["status"]));
-    }
-    let has_prefix = prefix || pods.len() > 1;
-    let copies = pods.iter().map(|one| async move {
-        // The first container is the server, and a transformer may follow it.
-        let server = || one["spec"]["containers"][0]["name"].as_str().map(str::to_owned);
-        let part = LogPart { container: part.container.clone().or_else(server), ..part.clone() };
-        pod(api, &part, servers::name_of(one), has_prefix).await
-    });
-    let at_once = if part.follow { pods.len() } else { 1 };
-    futures::stream::iter(copies).buffer_unordered(at_once).try_collect::<Vec<Exit>>().await?;
-    Ok(Exit::Done)
+    let job = api.request(Method::GET, &part.job_path(WORK[0], name), None).await?;
+    Ok(job.status == StatusCode::OK)
 }
 
 async fn job(api: &Api, part: &LogPart, kind: WorkKind, name: &str, prefix: Prefix) -> anyhow::Result<Exit> {

@@ -186,6 +186,36 @@ pub fn launcher(axes: &[Axis], arguments: &[String]) -> Result<Vec<String>, Stri
     Ok(["/bin/sh", "-c", &script, "sweep"].map(str::to_owned).into())
 }
 
+/// Refuses a setup script that reads a sweep's variable, which is set only after that script.
+pub fn check_setup(axes: &[Axis], script: &str) -> Result<(), String> {
+    let Some(name) = axes.iter().map(Axis::variable).find(|name| is_only_read(script, name)) else {
+        return Ok(());
+    };
+    Err(format!(
+        "--setup reads ${name}, but runs before the sweep sets it; move that step into the command, as in \
+         -- sh -c 'STEP && exec PROGRAM'"
+    ))
+}
+
+/// Whether a script expands a variable, and has its name nowhere else. A bare name may set it, as in `for NAME in`.
+fn is_only_read(script: &str, name: &str) -> bool {
+    let is_in_word = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == '-';
+    let is_in_name = |c: char| c.is_ascii_alphanumeric() || c == '_';
+    let mut is_read = false;
+    for (start, _) in script.match_indices(name) {
+        let before = &script[..start];
+        let after = &script[start + name.len()..];
+        if before.ends_with(is_in_word) || after.starts_with(is_in_name) {
+            continue;
+        }
+        if !before.ends_with('$') && !before.ends_with("${") {
+            return false;
+        }
+        is_read = true;
+    }
+    is_read
+}
+
 /// Returns the text as one word of the shell.
 fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\'', r"'\''"))
@@ -225,6 +255,19 @@ mod tests {
         let values: Vec<String> =
             (0..combinations(&axes).unwrap()).flat_map(|at| values_at(&axes, at)).collect();
         assert_eq!(values, ["[64,64]", r"a\b", ","]);
+    }
+
+    #[test]
+    fn a_setup_script_must_not_read_the_values() {
+        let axes = axes(&["v=1,2", "model.size=s,m"]);
+        for script in ["pip install -v x==$v", "fetch \"${model_size}\"", "echo ${v:-1}"] {
+            assert!(check_setup(&axes, script).is_err(), "{script}");
+        }
+        for script in
+            ["pip install uv", "echo $venv ${dev}", "for v in 1 2; do echo $v; done", "v=1; echo $v"]
+        {
+            assert_eq!(check_setup(&axes, script), Ok(()), "{script}");
+        }
     }
 
     #[test]

@@ -176,6 +176,8 @@ impl JobArgs {
     /// Refuses flags that no hub would accept.
     pub fn check(&self) -> Result<(), Failure> {
         self.sweep_prefix()?;
+        sweep::check_setup(&self.sweep, self.pod.setup.as_deref().unwrap_or_default())
+            .map_err(Failure::usage)?;
         self.check_launcher()?;
         let mut seen = BTreeSet::new();
         for name in

@@ -1,0 +1,108 @@
+//! The logs of the replicas of a Deployment or an InferenceService.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::Value;
+use tokio::task::JoinSet;
+
+use super::follow::copy;
+use super::streams::LogStreams;
+use super::{LogPart, has_started};
+use crate::client::Api;
+use crate::exit::{Exit, Failure};
+use crate::verbs::data::servers::{Server, name_of};
+use crate::verbs::print::screen::warn;
+
+/// Poll interval for new replicas.
+const LOOK: Duration = Duration::from_secs(1);
+
+/// Prints the logs of the replicas that have started: in turn, or side by side while it follows them.
+pub async fn print(api: &Api, part: &LogPart, server: &Server<'_>, prefix: bool) -> anyhow::Result<Exit> {
+    let mut pods = server.replicas(api).await?;
+    if pods.is_empty() {
+        return Err(Failure::negative(server.why_none(api).await?).into());
+    }
+    let mut logs = ReplicaLogs { api, part, has_prefix: prefix, slots: Arc::default() };
+    let any_has_started = pods.iter().any(|pod| has_started(&pod["status"]));
+    if part.follow {
+        if !any_has_started {
+            warn("no replica has started; waiting (`muster why` gives the reason)");
+        }
+        return logs.follow(server, pods).await;
+    }
+    // Without any log, the hub's error says why.
+    if any_has_started {
+        pods.retain(|pod| has_started(&pod["status"]));
+    }
+    logs.has_prefix |= pods.len() > 1;
+    for pod in &pods {
+        logs.copy_of(pod).await?;
+    }
+    Ok(Exit::Done)
+}
+
+/// What the logs of all replicas share.
+struct ReplicaLogs<'a> {
+    api: &'a Api,
+    part: &'a LogPart,
+    has_prefix: bool,
+    slots: Arc<LogStreams>,
+}
+
+impl ReplicaLogs<'_> {
+    /// Follows the present and the later replicas, until none is left. A log that fails ends the command at once if it
+    /// was the only one open. Otherwise the others go on, and the command fails at their end.
+    async fn follow(mut self, server: &Server<'_>, mut pods: Vec<Value>) -> anyhow::Result<Exit> {
+        // A restart ends a container's log, so each pod is noted with its count of restarts.
+        let mut followed: BTreeMap<String, Option<u64>> = BTreeMap::new();
+        let mut streams = JoinSet::new();
+        let mut has_failed = false;
+        // The strategy `Recreate` leaves a moment without pods, so one empty list is not the end.
+        let mut had_pods = true;
+        while had_pods || !pods.is_empty() || !streams.is_empty() {
+            had_pods = !pods.is_empty();
+            let count_before = followed.len();
+            followed.retain(|name, _| pods.iter().any(|pod| name_of(pod) == name));
+            self.has_prefix |= pods.len() > 1 || followed.len() < count_before;
+            for pod in pods.iter().filter(|pod| has_started(&pod["status"])) {
+                let restarts = pod["status"]["containerStatuses"][0]["restartCount"].as_u64();
+                if followed.insert(name_of(pod).to_owned(), restarts) != Some(restarts) {
+                    streams.spawn(self.copy_of(pod));
+                }
+            }
+            tokio::time::sleep(LOOK).await;
+            while let Some(ended) = streams.try_join_next() {
+                let Err(failure) = ended? else { continue };
+                if streams.is_empty() {
+                    return Err(failure.into());
+                }
+                warn(&format!("muster: {failure}"));
+                has_failed = true;
+            }
+            match server.replicas(self.api).await {
+                Ok(listed) => pods = listed,
+                // The open logs limit how long the hub may be away.
+                Err(failure) if failure.is_unreachable() && !streams.is_empty() => {}
+                Err(failure) => return Err(failure.into()),
+            }
+        }
+        if has_failed {
+            return Err(Failure::negative("the logs of some replicas are incomplete").into());
+        }
+        Ok(Exit::Done)
+    }
+
+    /// Returns the task that prints one replica's log.
+    fn copy_of(&self, pod: &Value) -> impl Future<Output = Result<(), Failure>> + use<> {
+        // The first container is the server, and a transformer may follow it.
+        let server = || pod["spec"]["containers"][0]["name"].as_str().map(str::to_owned);
+        let part = LogPart { container: self.part.container.clone().or_else(server), ..self.part.clone() };
+        let name = name_of(pod).to_owned();
+        let prefix = self.has_prefix.then(|| format!("[{name}] "));
+        let api = self.api.clone();
+        let slots = Arc::clone(&self.slots);
+        async move { copy(&api, &slots, &part, &name, prefix.as_deref()).await }
+    }
+}
