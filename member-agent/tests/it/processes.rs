@@ -281,16 +281,32 @@ async fn a_command_inherits_no_descriptor_and_no_signal_setting() {
 
 #[tokio::test]
 async fn a_shim_needs_little_memory() {
-    const MOST_KIB: u64 = 1024;
+    // The pod's output has 575 KiB, so a shim that kept it would fail.
+    const MOST_KIB: u64 = 512;
     let world = ProcessWorld::new();
     let backend = world.backend();
     let spec = shell("small", "seq 1 100000; echo ready; sleep 3600");
     backend.start(spec.clone()).await.unwrap();
     await_log(&world, &backend, &spec.id, "ready").await;
-    let status = std::fs::read_to_string(format!("/proc/{}/status", shim_pid(&world, &spec.id))).unwrap();
-    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap();
-    let own_kib: u64 = line.trim().trim_end_matches(" kB").parse().unwrap();
-    assert!(own_kib <= MOST_KIB, "{own_kib} KiB of its own; the limit is {MOST_KIB}");
+    let mappings = std::fs::read_to_string(format!("/proc/{}/smaps", shim_pid(&world, &spec.id))).unwrap();
+    let own_kib = allocated_kib(&mappings);
+    assert!((1..=MOST_KIB).contains(&own_kib), "{own_kib} KiB of its own; the limit is {MOST_KIB}");
+}
+
+/// Sums a process's heaps and stacks. The pages of its executable that the loader has relocated are left out, because
+/// they grow with all code that is linked into it.
+fn allocated_kib(mappings: &str) -> u64 {
+    let mut total = 0;
+    let mut is_file = false;
+    for line in mappings.lines() {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        match words[..] {
+            ["Anonymous:", kib, _] if !is_file => total += kib.parse::<u64>().unwrap(),
+            [addresses, _, _, _, inode, ..] if addresses.contains('-') => is_file = inode != "0",
+            _ => {}
+        }
+    }
+    total
 }
 
 #[tokio::test]
