@@ -199,6 +199,8 @@ async fn views_show_the_new_price(federation: &Federation) {
     let cost = |flags: &[&str]| muster(federation, &[&["cost", "-o", "csv"], flags].concat()).1;
     let by_user = cost(&["--by", "user", "--namespace", "default"]);
     assert!(by_user.contains("\n\"muster-admin\",0,"), "{by_user}");
+    let of_all = cost(&["-A"]);
+    assert!(of_all.contains("\n\"default\","), "{of_all}");
     for flags in [["--namespace", "other"], ["--until", "1h"]] {
         let text = cost(&flags);
         assert!(text.starts_with("\"namespace\",") && text.lines().count() == 1, "{flags:?}: {text}");

@@ -41,6 +41,9 @@ pub struct CostArgs {
     /// Show only the tokens of language models, and their cost per million
     #[arg(long)]
     tokens: bool,
+    /// Count all namespaces that you may see, which is the default
+    #[arg(short = 'A', long = "all-namespaces", conflicts_with = "namespace")]
+    _all_namespaces: bool,
     #[command(flatten)]
     period: PeriodArgs,
     /// Output format; tables show cents, the others exact amounts

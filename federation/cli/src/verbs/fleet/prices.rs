@@ -22,6 +22,7 @@ use serde_json::{Value, json};
 
 use crate::client::Api;
 use crate::exit::{Exit, Failure};
+use crate::verbs::print::count::counted;
 use crate::verbs::print::grid::grid;
 use crate::verbs::print::output::TableFormat;
 use crate::verbs::print::screen::{self, harmless};
@@ -384,11 +385,11 @@ fn table(done: &Import, name: &str, dry_run: bool, wide: bool) -> String {
     }
     let verb = if dry_run { "would change" } else { "changed" };
     out.push_str(&format!(
-        "PriceBook {name}: {} prices {verb}, {} lines refused, {} skipped, {} prices in total\n",
-        done.changes.len(),
-        done.refusals,
+        "PriceBook {name}: {} {verb}, {} refused, {} skipped, {} in total\n",
+        counted(done.changes.len() as u64, "price"),
+        counted(done.refusals as u64, "line"),
         done.passed_over,
-        done.figures
+        counted(done.figures as u64, "price")
     ));
     out
 }

@@ -1,6 +1,7 @@
 //! Tables, colours and output formats, for the commands of all groups.
 
 pub mod age;
+pub mod count;
 pub mod grid;
 pub mod money;
 pub mod output;

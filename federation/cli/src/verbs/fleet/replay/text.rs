@@ -5,6 +5,7 @@ use muster_model::DurationMs;
 
 use super::report::{Accuracy, Figures, Payoff, Report, Scenario, Skipped};
 use crate::verbs::fleet::cost::as_text;
+use crate::verbs::print::count::counted;
 use crate::verbs::print::grid::grid;
 use crate::verbs::print::money::dollars;
 use crate::verbs::print::screen::harmless;
@@ -161,8 +162,4 @@ pub fn duration(seconds: f64) -> String {
     } else {
         DurationMs::from_secs(seconds.round() as u64).short()
     }
-}
-
-fn counted(count: u64, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
