@@ -134,7 +134,7 @@ END
 eventually ran 2 web
 eventually prints '^Running Running$' own get pods --selector app=web -o 'jsonpath={.items[*].status.phase}'
 own delete deployment/web
-eventually prints 'No resources' hub get workloads --selector $origin
+eventually prints 'No resources' hub get workloads --selector kueue.x-k8s.io/multikueue-origin
 
 echo '== A group of Pods is left to other workers'
 pod group | jq '. + {apiVersion: "v1", kind: "Pod", metadata: {name: "group", annotations: {"kueue.x-k8s.io/pod-group-total-count": "1"},
@@ -142,4 +142,4 @@ pod group | jq '. + {apiVersion: "v1", kind: "Pod", metadata: {name: "group", an
 eventually prints 'use a JobSet' muster why -n vision workload/pods
 own delete workload/pods --wait=false
 own delete pod/group --ignore-not-found --wait=false
-eventually prints 'No resources' hub get workloads --selector $origin
+eventually prints 'No resources' hub get workloads --selector kueue.x-k8s.io/multikueue-origin
