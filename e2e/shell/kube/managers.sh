@@ -177,16 +177,33 @@ finish rare
 ran 1 rare
 kubectl delete burstpool/rare
 
-echo '== A restart of the manager, and a hub that is away for a minute'
-start steady 1
-kill -KILL $kueue
-start_kueue 1 muster.yaml
+echo '== A restart of the manager, and a job that comes before it has connected'
+start lasting 1
 replica=$(pgrep -f "controller.*$PWD/hub")
+kill -KILL $kueue
+kill -STOP "$replica"
+start_kueue 1 muster.yaml
+# Kueue sets this field itself, but not before it has read its queues.
+job early 1 | jq '.spec.managedBy = "kueue.x-k8s.io/multikueue"' | own create -f -
+eventually prints 'job-early-..... +muster +muster' own get workloads
+kill -CONT "$replica"
+finish lasting
+on 1 eval "$(documented $page 'kubectl annotate workloads')"
+finish early
+ran 1 lasting
+ran 1 early
+
+echo '== A hub that is away for a minute'
+start steady 1
 kill -STOP "$replica"
 job late 1 | own create -f -
 sleep 60
 kill -CONT "$replica"
 finish steady
+# The Kueue that the tests build needs no help. A newer one may have overlooked the job, as the manual says.
+if [[ -n ${KUEUE-} ]]; then
+    on 1 eval "$(documented $page 'kubectl annotate workloads')"
+fi
 finish late
 ran 1 steady
 ran 1 late
