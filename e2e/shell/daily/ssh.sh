@@ -28,6 +28,7 @@ refuses '"llama-3" not found.*"llama-3.2" not found' ssh llama-3.2.muster true
 echo 'sh -c "until test -e ping; do sleep 0.2; done; touch pong" >/dev/null 2>&1 &' | env -u KUBECONFIG ssh -T "dev.$TEAM.muster"
 eventually ssh dev.muster 'touch ping; test -e pong'
 
+echo 'put .ssh/config /dev/full' | refuses 'close remote|write remote' sftp -b - dev.muster
 scp -rp tree dev.muster:
 prints ran ssh dev.muster './tree/a*/it*'
 scp -r dev.muster:tree back
@@ -35,7 +36,6 @@ diff -r tree back
 ssh dev.muster 'exec cat >piped' <tree/weights
 ssh dev.muster cat piped | cmp - tree/weights
 refuses 'No such file' scp dev.muster:missing .
-echo 'put .ssh/config /dev/full' | refuses 'close remote|write remote' sftp -b - dev.muster
 ssh dev.muster 'head -c 100001 tree/weights >half'
 printf '%s\n' 'reput tree/weights half' 'rename half whole' 'get whole' 'rm whole' | sftp -b - dev.muster
 cmp whole tree/weights

@@ -6,6 +6,13 @@ FLAGS=("${FLAGS[@]/#3s/10s}")
 mkdir project data
 echo rows >data/part
 
+# The working folder has one path in all pods, so a path in a checkpoint stays valid.
+muster run --name moved --workdir project --checkpoint-dir out --checkpoint-marker at --detach -- \
+    sh -c 'test -e out/1/at && exec test "$(cat out/1/at)" = "$PWD"; mkdir out/1; echo $PWD >out/1/at; echo ready; sleep 600'
+eventually prints ready muster logs job/moved
+interrupt moved
+succeeds moved
+
 # Shared memory is more than a container's 64 MiB, and neither it nor TMPDIR is shared with the pod next door.
 muster run --name first --detach -- sh -c "touch /dev/shm/$TEAM \$TMPDIR/$TEAM; echo ready; $IDLE"
 eventually prints ready muster logs job/first
@@ -14,13 +21,6 @@ test ! -e "/dev/shm/$TEAM"
 muster cancel first
 
 muster run -- sh -c 'test -n "$USER" && touch "$HOME/.muster-test-$$" && rm "$HOME/.muster-test-$$"'
-
-# The working folder has one path in all pods, so a path in a checkpoint stays valid.
-muster run --name moved --workdir project --checkpoint-dir out --checkpoint-marker at --detach -- \
-    sh -c 'test -e out/1/at && exec test "$(cat out/1/at)" = "$PWD"; mkdir out/1; echo $PWD >out/1/at; echo ready; sleep 600'
-eventually prints ready muster logs job/moved
-interrupt moved
-succeeds moved
 
 # A command gets the variables of the setup script.
 muster run --name entered --setup 'export FROM=setup PATH=/own:$PATH' --detach -- sh -c "echo ready; $IDLE"
