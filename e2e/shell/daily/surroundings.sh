@@ -34,7 +34,7 @@ prints '<--> <--help> <-n> <\$\(A\)>' muster run -- sh -c 'for word; do printf "
 
 # No job can change a dataset, or the next one would read other data.
 muster dataset add rows data
-muster run --data rows -- sh -c '! echo other >$MUSTER_DATASET_ROWS/part && ! touch $MUSTER_DATASET_ROWS/new'
+muster run --name vandal --data rows -- sh -c '! echo other >$MUSTER_DATASET_ROWS/part && ! touch $MUSTER_DATASET_ROWS/new'
 prints rows muster run --data rows -- sh -c 'cat $MUSTER_DATASET_ROWS/part'
 
 # Launchers find their variables, and W&B has one run for all pods of a job.

@@ -285,7 +285,7 @@ async fn mutants_that_lose_results_are_caught() {
 async fn mutants_that_lose_a_save_are_caught() {
     let bugs = [
         ("only_clean_exits_keep_a_save", "wait direct"),
-        ("pods_end_with_their_shell", "wait behind"),
+        ("pods_end_with_their_shell", "wait direct"),
         ("ranks_keep_their_old_shards", "step-1/shard-1.distcp"),
         ("waiters_resume_from_their_submission", "wait later"),
     ];
@@ -297,7 +297,7 @@ async fn mutants_that_lose_a_save_are_caught() {
 async fn mutants_of_the_surroundings_are_caught() {
     catches(
         "surroundings",
-        &[("each_pod_has_another_path", "wait moved"), ("datasets_are_writable", "--data rows")],
+        &[("each_pod_has_another_path", "wait moved"), ("datasets_are_writable", "job/vandal failed")],
     )
     .await;
     catches("bad_nodes", &[("jobs_return_to_barred_nodes", "lacks ^[3-6]$")]).await;
