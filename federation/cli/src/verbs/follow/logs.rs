@@ -319,8 +319,16 @@ pub struct JobPod {
     pub rank: Option<u32>,
     /// Whether the pod's program has started, so that it may have a log.
     pub has_started: bool,
-    /// Sort key (creation time, name), which puts retries after the pods they replace.
-    order: (String, String),
+    order: PodOrder,
+}
+
+/// Puts retries after the pods that they replace. Creation times have whole seconds, so a quick retry has the same one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct PodOrder {
+    created: String,
+    /// The name without its random ending.
+    stem: String,
+    has_not_failed: bool,
 }
 
 /// The pods of a job, the oldest first.
@@ -353,7 +361,11 @@ pub fn read_pods(list: &Value) -> Vec<JobPod> {
     let items = list["items"].as_array().into_iter().flatten().filter(|item| !is_given_up(item));
     let pod = |item: &Value| {
         let name = text(&item["metadata"]["name"]);
-        let order = (text(&item["metadata"]["creationTimestamp"]), name.clone());
+        let order = PodOrder {
+            created: text(&item["metadata"]["creationTimestamp"]),
+            stem: name.rsplit_once('-').map_or(name.as_str(), |(stem, _)| stem).to_owned(),
+            has_not_failed: item["status"]["phase"] != "Failed",
+        };
         let labels = &item["metadata"]["labels"];
         // Pods of a JobSet are numbered through all of its jobs.
         let rank = labels[label::RANK].as_str();
@@ -366,7 +378,7 @@ pub fn read_pods(list: &Value) -> Vec<JobPod> {
         }
     };
     let mut pods: Vec<JobPod> = items.map(pod).collect();
-    pods.sort_by(|a, b| a.order.cmp(&b.order));
+    pods.sort_by(|a, b| a.order.cmp(&b.order).then_with(|| a.name.cmp(&b.name)));
     pods
 }
 
@@ -398,5 +410,11 @@ mod tests {
         let list = json!({"items": [pod("b", "2026-01-01T00:00:02Z", "Pending"), pod("c", "2026-01-01T00:00:01Z", "Failed")]});
         let pods: Vec<_> = read_pods(&list).into_iter().map(|pod| (pod.name, pod.has_started)).collect();
         assert_eq!(pods, [("c".to_owned(), true), ("b".to_owned(), false)]);
+
+        let second = "2026-01-01T00:00:01Z";
+        let pods = [("a-1-b", "Succeeded"), ("a-1-z", "Failed"), ("a-0-x", "Succeeded")];
+        let list = json!({"items": pods.map(|(name, phase)| pod(name, second, phase))});
+        let names: Vec<_> = read_pods(&list).into_iter().map(|pod| pod.name).collect();
+        assert_eq!(names, ["a-0-x", "a-1-z", "a-1-b"]);
     }
 }
