@@ -282,7 +282,7 @@ async fn a_command_inherits_no_descriptor_and_no_signal_setting() {
 #[tokio::test]
 async fn a_shim_needs_little_memory() {
     // The pod's output has 575 KiB, so a shim that kept it would fail.
-    const MOST_KIB: u64 = 512;
+    const MOST_KIB: u64 = 256;
     let world = ProcessWorld::new();
     let backend = world.backend();
     let spec = shell("small", "seq 1 100000; echo ready; sleep 3600");

@@ -43,7 +43,7 @@ pub async fn print(api: &Api, part: &LogPart, server: &Server<'_>, prefix: bool)
     Ok(Exit::Done)
 }
 
-/// What the logs of all replicas share.
+/// The options and the limit on open streams, which apply to every replica's log.
 struct ReplicaLogs<'a> {
     api: &'a Api,
     part: &'a LogPart,
@@ -83,7 +83,7 @@ impl ReplicaLogs<'_> {
             }
             match server.replicas(self.api).await {
                 Ok(listed) => pods = listed,
-                // The open logs limit how long the hub may be away.
+                // A failed list is tried again while logs are open, because they fail if the hub stays away.
                 Err(failure) if failure.is_unreachable() && !streams.is_empty() => {}
                 Err(failure) => return Err(failure.into()),
             }
