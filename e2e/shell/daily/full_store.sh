@@ -42,6 +42,10 @@ refuses quota fill 6
 muster outputs named --remove
 muster outputs train --to again
 muster outputs train --remove
+# Nor does a final checkpoint that was stored at once.
+muster run --name timely --checkpoint-dir out -- sh -c "$(noise 9 out/w)"
+refuses quota fill 9
+muster outputs timely --remove
 
 # A training ends while its member is cut off.
 muster run --name cut --checkpoint-dir out --checkpoint-settle 1s --detach -- \
