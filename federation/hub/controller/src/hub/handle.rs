@@ -17,7 +17,8 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use super::machine::{RecentAnswers, View};
+use super::answers::RecentAnswers;
+use super::machine::View;
 use super::meters::Meters;
 use super::peers::{Forwarded, Peers};
 use super::tries::Tries;

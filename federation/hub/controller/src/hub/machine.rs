@@ -6,7 +6,6 @@
 //!
 //! Readers take the published view: a frozen state, which they share.
 
-use std::collections::VecDeque;
 use std::io::{Read, Write};
 use std::sync::Arc;
 
@@ -15,17 +14,14 @@ use muster_consensus::{FrozenState, MachineError, StateMachine};
 use muster_core::{State, Stored};
 use muster_model::{Answer, Event};
 use muster_proto::log;
-use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use super::answers::RecentAnswers;
 use super::applied_batches::{self, AppliedBatch, BatchReceiver, BatchSender};
 use super::archive::Archive;
 use super::meters::{JobCounts, Meters};
 use super::watch_cache::WatchCache;
 use crate::history::{Heads, History, Item, items_of};
-
-/// Answers kept for requests that were forwarded to the leader and wait for their entry to be applied here.
-const ANSWERS_MAX: usize = 16_384;
 
 /// The state as of an index.
 #[derive(Clone, Debug)]
@@ -47,27 +43,6 @@ pub struct Published {
     pub batches: BatchReceiver,
     /// Answers of the last entries by index.
     pub answers: Arc<RecentAnswers>,
-}
-
-/// Answers of the last entries by index. `None` stands for the most frequent one, [`Answer::Done`].
-#[derive(Default)]
-pub struct RecentAnswers(Mutex<VecDeque<(u64, Option<Box<Answer>>)>>);
-
-impl RecentAnswers {
-    /// The answer of this entry, if it was applied here not too long ago.
-    pub fn get(&self, index: u64) -> Option<Answer> {
-        let answers = self.0.lock();
-        let at = answers.binary_search_by_key(&index, |(index, _)| *index).ok()?;
-        Some(answers[at].1.as_deref().cloned().unwrap_or(Answer::Done))
-    }
-
-    fn push(&self, index: u64, answer: Answer) {
-        let mut answers = self.0.lock();
-        if answers.len() >= ANSWERS_MAX {
-            answers.pop_front();
-        }
-        answers.push_back((index, (answer != Answer::Done).then(|| Box::new(answer))));
-    }
 }
 
 /// The machine that consensus drives.
@@ -149,7 +124,7 @@ impl StateMachine for HubMachine {
         items_of(&applied.events, &self.state, &mut self.emitted);
         self.meters.applied(term, entry.time, &applied.events, &self.state);
         self.events.extend(applied.events);
-        self.answers.push(index, applied.answer.clone());
+        self.answers.push(index, entry.time, applied.answer.clone());
         Ok(applied.answer)
     }
 
@@ -209,6 +184,7 @@ mod tests {
     use std::task::{Context, Poll, Wake, Waker};
 
     use muster_model::{Key, Kind, Revision, kinds};
+    use parking_lot::Mutex;
 
     use super::*;
     use crate::history::HistoryConfig;

@@ -4,6 +4,7 @@
 //!  Hub::propose --(peers, unless this replica leads)--> raft --> machine --> view, watch cache, applied batches, history
 //! ```
 
+mod answers;
 mod applied_batches;
 mod archive;
 mod dial_log;
