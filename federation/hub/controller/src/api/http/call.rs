@@ -186,7 +186,10 @@ pub fn header<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> 
 /// # Errors
 /// 413 for an oversized body, 400 for a truncated one.
 pub async fn read_body(mut body: Body, max_bytes: usize) -> Result<Bytes, Status> {
-    let (mut kept, mut length) = (BytesMut::new(), 0);
+    // A buffer that grows by doubling would copy a pack's bytes twice, and fault twice as many pages.
+    let announced = usize::try_from(hyper::body::Body::size_hint(&body).lower()).unwrap_or(usize::MAX);
+    let mut kept = BytesMut::with_capacity(announced.min(max_bytes));
+    let mut length = 0;
     while let Some(frame) = body.frame().await {
         let frame =
             frame.map_err(|error| Status::bad_request(format!("the body could not be read: {error}")))?;
