@@ -12,7 +12,7 @@ use http::{Method, StatusCode};
 use muster_api::checkpoints::CheckpointReport;
 use muster_api::files::{StoredTree, UnstoredReport};
 use muster_api::{routes, to_json};
-use muster_files::{Client, Error, Hub, RemoteTree};
+use muster_files::{Client, Error, Hub, PACKS_AT_A_TIME_MAX, RemoteTree};
 use muster_model::{ContentDigest, FaultKind};
 use muster_proto::federation::pb::FilesRequest;
 use muster_proto::federation::pb::files_client::FilesClient;
@@ -26,8 +26,9 @@ const PATIENCE: Duration = Duration::from_secs(15 * 60);
 /// The time for one request. Several packs share a link that may be slow.
 const REQUEST_LIMIT: Duration = Duration::from_secs(300);
 
-/// The most connections to the store. Linux lets each have 4 MiB in flight, and one core encrypts for each.
-const CONNECTIONS: usize = 6;
+/// The most connections to the store. Each pack of a transfer gets its own, because Linux lets a connection have only
+/// 4 MiB in flight, and one core encrypts for it.
+const CONNECTIONS: usize = PACKS_AT_A_TIME_MAX;
 
 /// The hub's store. Clones share its connections.
 #[derive(Clone)]

@@ -3,7 +3,8 @@
 . "$CHECKOUT/e2e/shell/kube/common.sh"
 . "$CHECKOUT/e2e/shell/volumes/steps.sh"
 
-muster up --state hub --controllers 1 --simulate 1 --election-timeout-ms 2000 --listen 10.77.1.1 >hub.log 2>&1 &
+write_store_config
+muster up --state hub --controllers 1 --simulate 1 --election-timeout-ms 2000 --listen 10.77.1.1 --store-config store.json >hub.log 2>&1 &
 export KUBECONFIG=$PWD/hub/kubeconfig
 cordon_simulated_member
 make_storage
@@ -39,3 +40,5 @@ for team in other default; do
 done
 store_gang_checkpoint
 a_gang_downloads_its_checkpoint_once
+a_sweep_downloads_its_dataset_once
+results_without_room_send_nothing

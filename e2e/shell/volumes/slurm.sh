@@ -14,3 +14,4 @@ a_second_team_gets_no_volume
 store_gang_checkpoint
 a_restart_downloads_nothing
 a_gang_downloads_its_checkpoint_once
+a_sweep_downloads_its_dataset_once

@@ -136,3 +136,35 @@ a_restart_downloads_nothing() {
     sends_at_most 4 'a restart' resume_first_gang
     prints restored muster logs job/first
 }
+
+# shellcheck disable=SC2016
+a_sweep_downloads_its_dataset_once() {
+    mkdir rows
+    head -c 32M /dev/urandom >rows/file
+    muster dataset add rows rows
+    sends_at_most 38 'a sweep of four' run 'test -s "$MUSTER_DATASET_ROWS/file"' --sweep seed=1,2,3,4 --data rows
+}
+
+write_store_config() {
+    echo '{"namespaceMib": 190}' >store.json
+}
+
+# The hub has the quota of `store.json`, and its state in the folder `hub`.
+# shellcheck disable=SC2016
+results_without_room_send_nothing() {
+    local noise='busybox head -c 100000000 /dev/urandom'
+    kubectl create namespace tight
+    mkdir filler
+    head -c 100M /dev/urandom >filler/file
+    muster dataset add filler filler --namespace tight
+    touch before
+    refuses "final checkpoint .* was not stored.*the namespace's quota" \
+        run "busybox mkdir -p out; $noise >out/weights" --namespace tight --workdir project --checkpoint-dir out
+    has_sent_no_pack checkpoint
+    refuses "were not stored.*the namespace's quota" run "$noise"' >"$MUSTER_OUTPUT/weights"' --namespace tight --workdir project
+    has_sent_no_pack output
+}
+
+has_sent_no_pack() {
+    [ -z "$(find hub -path '*/store/tight/*' -newer before -size 8192k)" ] || { echo "the refused $1 sent packs" && false; }
+}

@@ -35,9 +35,12 @@ pub(super) fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
     let received = site.restore_gang("near")?;
     site.muster("chaos delay member --delay 50ms --for 1h", None)?;
     let far = site.round_trip("far")?;
+    let mib = (site.bytes / MIB) as f64;
     Ok(vec![
         Sample::new(Role::Muster, NEXT, HANDOVER, "s", handover),
         Sample::new(Role::Muster, GANG, RECEIVED, "times", received),
+        Sample::new(Role::Muster, DISTANT, "upload", "MiB/s", mib / far[0]),
+        Sample::new(Role::Muster, DISTANT, "download", "MiB/s", mib / far[1]),
         Sample::new(Role::Muster, DISTANT, UPLOAD_RATE, "times", near[0] / far[0]),
         Sample::new(Role::Muster, DISTANT, DOWNLOAD_RATE, "times", near[1] / far[1]),
     ])

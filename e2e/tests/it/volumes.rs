@@ -54,6 +54,7 @@ fn mutants_are_caught() {
         ("machine", "read_only_volumes_are_written", "lacks Read-only file system"),
         ("restores", "restarts_download_again", "cp \"$shard\" intact"),
         ("restores", "each_rank_downloads", "downloaded too much"),
+        ("restores", "checkpoints_find_room_by_sending", "the refused checkpoint sent packs"),
         ("uploads", "uploads_hold_gpus", "lacks started"),
         ("room", "room_is_found_by_sending", "the refused upload sent packs"),
         ("room", "rereads_are_unverified", "muster dataset get big"),

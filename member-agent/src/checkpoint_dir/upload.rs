@@ -11,7 +11,7 @@ use muster_api::files::{CheckpointList, UploadRequest};
 use muster_files::live::{Earlier, Folder, Listed, Listing, Run, Selection, runs, upload_bytes};
 use muster_files::{Entry, Error, Pack, Upload, WritePacks};
 use muster_member_machine::PodId;
-use muster_model::EventSeverity;
+use muster_model::{EventSeverity, mutant};
 
 use super::folders::{Folders, Listings, Source};
 use super::formats::is_log;
@@ -70,6 +70,8 @@ enum Origin {
 }
 
 type Packs = HashMap<(Origin, Run), Vec<Pack>>;
+/// A run has no packs if one of its files has changed.
+type SentRuns = HashMap<(Origin, Run), Option<Vec<Pack>>>;
 
 impl Uploader {
     pub fn new(slot: Slot, settle: Duration) -> Uploader {
@@ -120,7 +122,14 @@ impl Uploader {
         let upload = self.open(UploadRequest { bytes, ..self.request(look, &choice, evidence) }).await?;
         let mut prepared =
             Prepared { upload, has_new_save: choice.has_new_save, entries, packs: Packs::new() };
-        if let Err(failure) = Box::pin(self.send_whole(look, &choice, running, &mut prepared)).await {
+        let sent = async {
+            // After a signal or a failure, the time until the member's deadline is needed for sending.
+            if matches!(evidence, Evidence::Running(_) | Evidence::Finished) {
+                self.check_room(look, &prepared).await?;
+            }
+            self.send_whole(look, &choice, running, &mut prepared).await
+        };
+        if let Err(failure) = Box::pin(sent).await {
             prepared.upload.abort().await;
             return Err(failure);
         }
@@ -176,6 +185,26 @@ impl Uploader {
         }
     }
 
+    /// Refuses a checkpoint for whose new files the store has no room.
+    async fn check_room(&self, look: &Look, prepared: &Prepared) -> Result<(), Error> {
+        if mutant!(checkpoints_find_room_by_sending) {
+            return Ok(());
+        }
+        let Some(rehearsal) = prepared.upload.rehearsal() else { return Ok(()) };
+        let mut of_pods: BTreeMap<PodId, Vec<Run>> = BTreeMap::new();
+        for key in runs(prepared.entries.iter().cloned()) {
+            let is_known = self.known.contains_key(&key);
+            let (Origin::Pod(pod), run) = key else { continue };
+            // A log may have other bytes when it is sent, and the lease has no room for both.
+            let has_log = run.iter().any(|file| file.version.is_none());
+            if !is_known && !has_log {
+                of_pods.entry(pod).or_default().push(run);
+            }
+        }
+        self.send_from_pods(look, of_pods, &rehearsal).await?;
+        rehearsal.end_rehearsal()
+    }
+
     async fn send_whole(
         &mut self,
         look: &Look,
@@ -227,11 +256,8 @@ impl Uploader {
                 prepared.packs.insert((Origin::LastCheckpoint, run), packs);
             }
         }
-        let sources = look.pods.iter().filter_map(|(source, _)| Some((source, of_pods.remove(&source.pod)?)));
-        let sends: Vec<_> =
-            sources.map(|(source, runs)| self.send_runs(source, runs, &prepared.upload)).collect();
         let mut unsent = BTreeSet::new();
-        for (key, packs) in futures::future::try_join_all(sends).await?.into_iter().flatten() {
+        for (key, packs) in self.send_from_pods(look, of_pods, &prepared.upload).await? {
             match packs {
                 Some(packs) => drop(prepared.packs.insert(key, packs)),
                 None => unsent.extend(key.1.into_iter().map(|file| file.entry.name)),
@@ -240,12 +266,19 @@ impl Uploader {
         Ok(unsent)
     }
 
-    async fn send_runs(
+    async fn send_from_pods(
         &self,
-        source: &Source,
-        runs: Vec<Run>,
+        look: &Look,
+        mut of_pods: BTreeMap<PodId, Vec<Run>>,
         upload: &Upload,
-    ) -> Result<HashMap<(Origin, Run), Option<Vec<Pack>>>, Error> {
+    ) -> Result<SentRuns, Error> {
+        let sources = look.pods.iter().filter_map(|(source, _)| Some((source, of_pods.remove(&source.pod)?)));
+        let sends: Vec<_> = sources.map(|(source, runs)| self.send_runs(source, runs, upload)).collect();
+        let sent = futures::future::try_join_all(sends).await?;
+        Ok(sent.into_iter().flatten().collect())
+    }
+
+    async fn send_runs(&self, source: &Source, runs: Vec<Run>, upload: &Upload) -> Result<SentRuns, Error> {
         let _sending = self.slot.sending.read().await;
         let _turn = self.slot.shared.turns.acquire().await;
         let sent = source.folder.send(runs.clone(), upload).await?;

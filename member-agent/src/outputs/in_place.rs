@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use muster_api::files::UploadRequest;
 use muster_backend::{COLLECTED_BYTES_MAX, PodFolder};
-use muster_files::Error;
-use muster_files::live::{Draft, Folder, Listing, runs, upload_bytes};
+use muster_files::live::{Draft, Folder, Listing, Run, runs, upload_bytes};
+use muster_files::{Error, Pack};
 use muster_shim::file_tree::blocking;
 use tokio::time::Instant;
 
@@ -84,11 +84,8 @@ impl Upload {
             UploadRequest { bytes: upload_bytes(&entries, runs.len()), output, ..UploadRequest::default() };
         let _turn = self.uploads.turns.acquire().await;
         let upload = self.uploads.store.client_within(&self.namespace, PATIENCE).open(request).await?;
-        let sent = folder.send(runs, &upload).await.and_then(|sent| {
-            sent.into_iter().collect::<Option<Vec<_>>>().ok_or_else(|| Error::FileChanged("an output".into()))
-        });
-        let draft = match sent {
-            Ok(packs) => Draft { entries, packs: packs.concat() },
+        let draft = match Box::pin(send_runs(folder, runs, &upload)).await {
+            Ok(packs) => Draft { entries, packs },
             Err(error) => {
                 upload.abort().await;
                 return Err(error);
@@ -110,6 +107,23 @@ impl Upload {
     fn has_room_for(&self, bytes: u64) -> bool {
         bytes <= room_in(&self.folder)
     }
+}
+
+/// Sends the files if they fit into the store, and returns their packs.
+async fn send_runs(
+    folder: &dyn Folder,
+    runs: Vec<Run>,
+    upload: &muster_files::Upload,
+) -> Result<Vec<Pack>, Error> {
+    if let Some(rehearsal) = upload.rehearsal() {
+        folder.send(runs.clone(), &rehearsal).await?;
+        rehearsal.end_rehearsal()?;
+    }
+    let mut packs = Vec::new();
+    for sent in folder.send(runs, upload).await? {
+        packs.extend(sent.ok_or_else(|| Error::FileChanged("an output".into()))?);
+    }
+    Ok(packs)
 }
 
 /// Returns the bytes that the agent may copy to a folder. Other pods may end at the same time, so that is half of the free space.

@@ -76,6 +76,8 @@ pub struct Upload {
     /// The hub's free room at the start of the upload.
     room: OpenedUpload,
     puts: Semaphore,
+    /// Set in a rehearsal: the offered packs that the store lacks.
+    rehearsed: Option<Mutex<BTreeSet<Pack>>>,
 }
 
 impl Client {
@@ -94,7 +96,10 @@ impl Client {
     ) -> Result<StoredTree, Error> {
         let lease = self.open(UploadRequest { bytes: scan.pack_bytes_max(), ..request }).await?;
         let root = async {
-            lease.check_room(&scan, report).await?;
+            if let Some(rehearsal) = lease.rehearsal() {
+                upload(&rehearsal, scan.clone(), report).await?;
+                rehearsal.end_rehearsal()?;
+            }
             upload(&lease, scan, report).await
         };
         let root = Box::pin(root).await;
@@ -107,7 +112,8 @@ impl Client {
         aws_lc_rs::rand::fill(&mut random).expect("the system has a random source");
         let id = format!("{:032x}", u128::from_be_bytes(random));
         let puts = Semaphore::new(PUTS_MAX);
-        let mut lease = Upload { client: self.clone(), id, request, room: OpenedUpload::default(), puts };
+        let room = OpenedUpload::default();
+        let mut lease = Upload { client: self.clone(), id, request, room, puts, rehearsed: None };
         lease.room = self.retry(|| lease.open()).await?;
         Ok(lease)
     }
@@ -225,11 +231,6 @@ impl Upload {
     /// Frees the upload's quota early. If that fails, the lease expires.
     pub async fn abort(self) {
         let _ = self.client.remove_once(&format!("upload:{}", self.id)).await;
-    }
-
-    /// Returns those of the packs that the store lacks.
-    pub(crate) async fn missing(&self, packs: &[Pack]) -> Result<MissingPacks, Error> {
-        self.client.retry(|| self.offer(packs)).await
     }
 
     async fn close(self, root: Result<ContentDigest, Error>) -> Result<StoredTree, Error> {

@@ -42,7 +42,9 @@ pub use error::Error;
 pub use manifest::{BucketObject, Manifest, packs_of, store_listing};
 pub use muster_model::{PackKey, StoredPack};
 pub use overlay::{Layer, overlay};
-pub use pack::{PACK_BYTES_MAX, Pack, Progress, ReadPacks, Report, WritePacks, packs_at_a_time};
+pub use pack::{
+    PACK_BYTES_MAX, PACKS_AT_A_TIME_MAX, Pack, Progress, ReadPacks, Report, WritePacks, packs_at_a_time,
+};
 pub use pack_store::PackStore;
 pub use packs::Packs;
 pub use reuse::reuse_files;

@@ -13,7 +13,7 @@ use crate::error::Error;
 /// The size of the largest pack.
 pub const PACK_BYTES_MAX: usize = 8 << 20;
 /// The most packs of one transfer that are in memory.
-const AT_A_TIME_MAX: usize = 16;
+pub const PACKS_AT_A_TIME_MAX: usize = 16;
 /// How often a pack is read before it counts as damaged.
 const READS_MAX: usize = 3;
 
@@ -69,7 +69,7 @@ impl Pack {
 /// [`PACK_BYTES_MAX`] the result bounds a transfer's memory.
 pub fn packs_at_a_time(least: usize) -> usize {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    (cores / 2).clamp(least, AT_A_TIME_MAX)
+    (cores / 2).clamp(least, PACKS_AT_A_TIME_MAX)
 }
 
 /// Reads a pack and checks it against its digest.

@@ -2,35 +2,41 @@
 //!
 //! Their size does not tell, because the store may have most of their packs. So if the hub says that room is tight, all
 //! packs are hashed and offered first. The hub charges offers to the quota, and refuses the one that exceeds it.
+//!
+//! This *rehearsal* is an [`Upload`] of the same lease that calls no pack missing. Every sender asks before it sends, so
+//! the usual code can rehearse, and so can the helper in a Pod.
 
-use std::collections::BTreeSet;
-
-use async_trait::async_trait;
-use bytes::Bytes;
+use muster_api::files::MissingPacks;
 use muster_model::mutant;
 use parking_lot::Mutex;
+use tokio::sync::Semaphore;
 
-use super::Upload;
+use super::{PUTS_MAX, Upload};
 use crate::error::Error;
-use crate::pack::{Pack, Report, WritePacks};
-use crate::scan::{Scan, size_text};
-use crate::upload::upload;
-
-/// An upload that offers its packs, and sends none.
-struct Rehearsal<'a> {
-    upload: &'a Upload,
-    missing: Mutex<BTreeSet<Pack>>,
-}
+use crate::pack::Pack;
+use crate::scan::size_text;
 
 impl Upload {
-    /// Refuses a folder for which the quota or the hub's disks have no room.
-    pub(super) async fn check_room(&self, scan: &Scan, report: Report<'_>) -> Result<(), Error> {
+    /// Returns an upload that offers packs and sends none, if room is tight. The caller passes all files through it,
+    /// and then calls [`Upload::end_rehearsal`].
+    pub fn rehearsal(&self) -> Option<Upload> {
         if !self.room.is_tight || mutant!(room_is_found_by_sending) {
-            return Ok(());
+            return None;
         }
-        let rehearsal = Rehearsal { upload: self, missing: Mutex::default() };
-        upload(&rehearsal, scan.clone(), report).await?;
-        let new_bytes: u64 = rehearsal.missing.lock().iter().map(|pack| u64::from(pack.bytes)).sum();
+        Some(Upload {
+            client: self.client.clone(),
+            id: self.id.clone(),
+            request: self.request.clone(),
+            room: self.room.clone(),
+            puts: Semaphore::new(PUTS_MAX),
+            rehearsed: Some(Mutex::default()),
+        })
+    }
+
+    /// Refuses the rehearsed files if the hub's disks have no room for them.
+    pub fn end_rehearsal(self) -> Result<(), Error> {
+        let new_packs = self.rehearsed.unwrap_or_default().into_inner();
+        let new_bytes: u64 = new_packs.iter().map(|pack| u64::from(pack.bytes)).sum();
         let Some(room) = self.room.disk_room_bytes.filter(|room| *room < new_bytes) else { return Ok(()) };
         let message = format!(
             "the files need {}, and the hub's disks have room for {} above store.reserveMib; free or enlarge those disks, \
@@ -40,15 +46,13 @@ impl Upload {
         );
         Err(Error::Refused { status: 507, message })
     }
-}
 
-#[async_trait]
-impl WritePacks for Rehearsal<'_> {
-    async fn write(&self, packs: &[(Pack, Bytes)]) -> Result<u64, Error> {
-        let offered: Vec<Pack> = packs.iter().map(|(pack, _)| *pack).collect();
-        let answer = self.upload.missing(&offered).await?;
-        let missing = offered.into_iter().filter(|pack| answer.packs.contains_key(&pack.digest.to_string()));
-        self.missing.lock().extend(missing);
-        Ok(0)
+    /// Returns those of the packs that the caller has to send.
+    pub(crate) async fn missing(&self, packs: &[Pack]) -> Result<MissingPacks, Error> {
+        let missing = self.client.retry(|| self.offer(packs)).await?;
+        let Some(rehearsed) = &self.rehearsed else { return Ok(missing) };
+        let new_packs = packs.iter().filter(|pack| missing.packs.contains_key(&pack.digest.to_string()));
+        rehearsed.lock().extend(new_packs);
+        Ok(MissingPacks::default())
     }
 }

@@ -24,9 +24,9 @@ use super::pruning::{Pruning, TOOL_SIGNS};
 use crate::client::Upload;
 use crate::entry::{Content, ENTRIES_MAX, Entry, link_within};
 use crate::error::{Error, shown};
-use crate::pack::{PACK_BYTES_MAX, Pack, WritePacks, blocking};
+use crate::pack::{PACK_BYTES_MAX, Pack, WritePacks, blocking, packs_at_a_time};
 
-/// Packs in flight. With `PACK_BYTES_MAX` this bounds the memory.
+/// Packs in flight on a small machine.
 const PARALLEL: usize = 6;
 
 /// The place of a live folder.
@@ -112,8 +112,8 @@ impl LocalFolder {
             let offsets = (0..bytes).step_by(PACK_BYTES_MAX);
             pieces.extend(offsets.map(|offset| Piece { number, run: Arc::clone(&run), offset }));
         }
-        let mut results =
-            stream::iter(pieces).map(|piece| self.send_piece(piece, target)).buffered(PARALLEL).boxed();
+        let sends = stream::iter(pieces).map(|piece| self.send_piece(piece, target));
+        let mut results = sends.buffered(packs_at_a_time(PARALLEL)).boxed();
         while let Some((number, pack)) = results.try_next().await? {
             match (&mut sent[number], pack) {
                 (Some(packs), Some(pack)) => packs.push(pack),

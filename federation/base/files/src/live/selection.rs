@@ -62,7 +62,14 @@ impl Selection {
         let runs = runs(self.entries.iter().cloned());
         let upload =
             client.open(UploadRequest { bytes: upload_bytes(&entries, runs.len()), ..request }).await?;
-        match self.send(&runs, &upload).await {
+        let sent = async {
+            if let Some(rehearsal) = upload.rehearsal() {
+                self.send(&runs, &rehearsal).await?;
+                rehearsal.end_rehearsal()?;
+            }
+            self.send(&runs, &upload).await
+        };
+        match Box::pin(sent).await {
             Ok(packs) => Box::pin(upload.finish(entries, packs)).await.map(drop),
             Err(error) => {
                 upload.abort().await;
