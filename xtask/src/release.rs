@@ -1,6 +1,7 @@
 //! `cargo xtask release`: all checks that a release must pass, and one verdict.
 //!
 //! The checks take hours. Each pass is therefore recorded for its commit, and a second run repeats only the others.
+//! That holds for each stage of the tests, too.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -28,7 +29,7 @@ pub fn run(workspace: &Workspace) -> anyhow::Result<ExitCode> {
     check_tree(workspace)?;
     let folder = workspace.target()?.join("release-checks").join(&commit);
     fs::create_dir_all(&folder)?;
-    let failed = run_all(checks(workspace), &folder);
+    let failed = run_all(checks(workspace, &folder), &folder);
     // A change during the run would have been tested in place of the commit.
     if commit::resolve(workspace, "HEAD")? != commit || check_tree(workspace).is_err() {
         fs::remove_dir_all(&folder)?;
@@ -59,14 +60,16 @@ fn check_tree(workspace: &Workspace) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn checks(workspace: &Workspace) -> Vec<Check> {
+fn checks(workspace: &Workspace, folder: &Path) -> Vec<Check> {
     let check = |name: &str, words: &str| {
         let mut command = workspace.cargo([]);
         // With `CI`, a test that lacks a program or root fails instead of being skipped.
         command.args(words.split(' ')).env("CI", "1");
         Check { name: name.to_owned(), command }
     };
-    let mut all = vec![check("tests", "xtask test --full"), check("soak", "xtask soak")];
+    let mut tests = check("tests", "xtask test --full --resume");
+    tests.command.arg(folder);
+    let mut all = vec![tests, check("soak", "xtask soak")];
     all.extend(RELEASES.map(|old| check(&format!("upgrade-{old}"), &format!("xtask upgrade --from {old}"))));
     all.push(check("packages", "xtask dist"));
     all.push(check("image", "xtask image"));

@@ -31,6 +31,8 @@ pub const CI_MINUTES: u64 = 35;
 pub const FULL_MINUTES: u64 = 185;
 /// The stage that all runs need.
 pub const BUILD: &str = "build";
+/// The stages that make what others use.
+pub const PREPARATIONS: [&str; 4] = [BUILD, "tools", "kubernetes", "add-ons"];
 /// The stages of `--quick`.
 pub const QUICK: [&str; 3] = ["tidy", BUILD, "unit"];
 /// The stages that only `--full` runs. Suites with large outside programs belong here.

@@ -9,6 +9,7 @@ mod process;
 mod summary;
 mod totals;
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
@@ -37,6 +38,9 @@ pub struct Options {
     /// Only install what the stages need of the machine, and list what would be skipped
     #[arg(long)]
     setup_only: bool,
+    /// Record each stage that passes in this folder, and leave out those that it has
+    #[arg(long, value_name = "DIR")]
+    resume: Option<PathBuf>,
 }
 
 impl Options {
@@ -49,11 +53,37 @@ impl Options {
         }
         self.full || !stages::FULL_ONLY.contains(&stage)
     }
+
+    /// Returns the file that records a stage's pass. The build and the installations have none, because later stages need
+    /// what they make.
+    fn record_of(&self, stage: &str) -> Option<PathBuf> {
+        let folder = self.resume.as_ref().filter(|_| !stages::PREPARATIONS.contains(&stage))?;
+        Some(folder.join(format!("stage-{stage}.passed")))
+    }
+
+    fn has_passed_before(&self, stage: &str) -> bool {
+        self.record_of(stage).is_some_and(|record| record.is_file())
+    }
+
+    /// A stage that has left out tests for an unmet need must run again.
+    fn record(&self, outcome: &Outcome, missing: &Missing) -> anyhow::Result<()> {
+        let Some(record) = self.record_of(outcome.stage.name) else { return Ok(()) };
+        if outcome.totals.failed > 0 || missing.filter(outcome.stage.name).is_some() {
+            return Ok(());
+        }
+        std::fs::write(&record, "").with_context(|| format!("--resume: cannot write {}", record.display()))
+    }
 }
 
 /// Runs the chosen stages.
 pub fn run(workspace: &Workspace, options: &Options) -> anyhow::Result<ExitCode> {
     let began = Instant::now();
+    if let Some(folder) = &options.resume {
+        std::fs::create_dir_all(folder).context("--resume: cannot create the folder")?;
+    }
+    for stage in STAGES.iter().filter(|stage| options.has_passed_before(stage.name)) {
+        println!("== {} passed before", stage.name);
+    }
     let mut stages = chosen(options);
     let missing = setup::run(workspace, &stages);
     let skips = missing.report();
@@ -69,7 +99,7 @@ pub fn run(workspace: &Workspace, options: &Options) -> anyhow::Result<ExitCode>
     }
 
     stages.retain(|stage| !missing.skips(stage.name));
-    let outcomes = run_all(workspace, stages, &missing)?;
+    let outcomes = run_all(workspace, stages, &missing, options)?;
     let budget_minutes = if options.full { stages::FULL_MINUTES } else { stages::CI_MINUTES };
     print!("{}", summary::render(&outcomes, &skips, began.elapsed(), budget_minutes));
     let has_failed = outcomes.iter().any(|outcome| outcome.totals.failed > 0);
@@ -77,7 +107,8 @@ pub fn run(workspace: &Workspace, options: &Options) -> anyhow::Result<ExitCode>
 }
 
 fn chosen(options: &Options) -> Vec<&'static Stage> {
-    STAGES.iter().filter(|stage| options.includes(stage.name)).collect()
+    let included = STAGES.iter().filter(|stage| options.includes(stage.name));
+    included.filter(|stage| !options.has_passed_before(stage.name)).collect()
 }
 
 /// The stages that have not ended yet.
@@ -119,6 +150,7 @@ fn run_all(
     workspace: &Workspace,
     stages: Vec<&'static Stage>,
     missing: &Missing,
+    options: &Options,
 ) -> anyhow::Result<Vec<Outcome>> {
     let began = Instant::now();
     let progress = progress_bar(stages.len());
@@ -140,6 +172,7 @@ fn run_all(
             let outcome: Outcome = ended.recv().context("a stage ended without an outcome")?;
             progress.suspend(|| print!("{}", outcome.report()));
             progress.inc(1);
+            options.record(&outcome, missing)?;
             schedule.end(outcome.stage.name, outcome.totals.failed > 0);
             outcomes.push(outcome);
         }
@@ -164,7 +197,8 @@ mod tests {
 
     fn schedule_of(names: &[&str]) -> Schedule {
         let stage = names.iter().map(ToString::to_string).collect();
-        let options = Options { quick: false, full: names.is_empty(), stage, setup_only: false };
+        let options =
+            Options { quick: false, full: names.is_empty(), stage, setup_only: false, resume: None };
         Schedule { waiting: chosen(&options), running: Vec::new() }
     }
 
@@ -184,9 +218,27 @@ mod tests {
 
     #[test]
     fn ci_leaves_out_exactly_the_stages_of_a_full_run() {
-        let ci = Options { quick: false, full: false, stage: Vec::new(), setup_only: false };
+        let ci = Options { quick: false, full: false, stage: Vec::new(), setup_only: false, resume: None };
         let left_out = STAGES.iter().map(|stage| stage.name).filter(|name| !ci.includes(name));
         assert_eq!(left_out.collect::<Vec<_>>(), stages::FULL_ONLY);
+    }
+
+    #[test]
+    fn a_resumed_run_repeats_only_the_failed_stages_and_the_preparations() {
+        let folder = std::env::temp_dir().join(format!("muster-resume-{}", std::process::id()));
+        std::fs::create_dir_all(&folder).unwrap();
+        let stage = ["tools", "unit", "e2e"].map(str::to_owned).to_vec();
+        let resume = Some(folder.clone());
+        let options = Options { quick: false, full: false, stage, setup_only: false, resume };
+        for stage in chosen(&options) {
+            let totals = totals::Totals::of_stage("", stage.name != "e2e");
+            let outcome =
+                Outcome { stage, start: Duration::ZERO, took: Duration::ZERO, totals, output: String::new() };
+            options.record(&outcome, &Missing::default()).unwrap();
+        }
+        let repeated: Vec<_> = chosen(&options).iter().map(|stage| stage.name).collect();
+        std::fs::remove_dir_all(&folder).unwrap();
+        assert_eq!(repeated, [BUILD, "tools", "e2e"]);
     }
 
     #[test]

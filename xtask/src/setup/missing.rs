@@ -3,6 +3,7 @@
 use crate::needs::{INSTALL_MICROMAMBA, MICROMAMBA, Need, ROOT, stage_of};
 
 /// The unmet needs of a machine, and the stages that were chosen on it.
+#[derive(Default)]
 pub struct Missing {
     pub(super) stages: Vec<&'static str>,
     pub(super) needs: Vec<&'static Need>,
