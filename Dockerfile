@@ -1,10 +1,10 @@
 # The image of Muster: hub, agents, and the sidecar of fenced Pods.
 #
-#   docker build -t registry.example/muster:0.2.0 .
+#   docker build -t registry.example/muster:0.3.0 .
 #
 # A hub that runs burst pools needs the larger image, with Terraform, a shell and the clouds' CLIs:
 #
-#   docker build --target pools -t registry.example/muster:0.2.0-pools .
+#   docker build --target pools -t registry.example/muster:0.3.0-pools .
 FROM rust:1.95-trixie AS build
 WORKDIR /muster
 COPY . .

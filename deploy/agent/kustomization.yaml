@@ -3,4 +3,4 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [rbac.yaml, fence.yaml, agent.yaml]
 # An image with `muster` on its PATH:
-#   images: [{name: muster, newName: registry.example/muster, newTag: 0.2.0}]
+#   images: [{name: muster, newName: registry.example/muster, newTag: 0.3.0}]

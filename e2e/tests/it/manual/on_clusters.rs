@@ -12,7 +12,7 @@ use crate::sandbox::{self, Network};
 
 const KUBERNETES: &str = "docs/operate/kubernetes.md";
 const INSTALL: &str = "docs/operate/install.md";
-const OUR_IMAGE: (&str, &str) = ("registry.example/muster:0.2.0", MUSTER);
+const OUR_IMAGE: (&str, &str) = ("registry.example/muster:0.3.0", MUSTER);
 
 #[test]
 fn documented_commands_succeed_on_clusters() {
