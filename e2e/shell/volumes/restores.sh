@@ -23,7 +23,9 @@ a_sweep_downloads_its_dataset_once
 mkdir weights
 head -c 32M /dev/urandom >weights/model.safetensors
 muster model register talk --from weights
-# shellcheck disable=SC2016
-sends_at_most 38 'three replicas' muster serve model://talk@1 --name talk --min-replicas 3 --gpus 0 --cpus 0.1 \
-    --image python:3 --command -- sh -c 'exec python3 -m http.server "$PORT"'
+start_replicas() {
+    muster serve model://talk@1 --name talk --detach --min-replicas 3 --gpus 0 --cpus 0.1 --image "$IMAGE" --command -- sleep 600
+    eventually prints '^([^ ]+ ){3}$' kubectl get pods --field-selector status.phase=Running -o 'jsonpath={range .items[*]}{.metadata.name} {end}'
+}
+sends_at_most 38 'three replicas' start_replicas
 results_without_room_send_nothing
