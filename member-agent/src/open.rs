@@ -37,7 +37,11 @@ pub(crate) async fn open_backend(
         has_limits: process.has_limits,
     };
     Ok(match spec.backend {
-        BackendKind::Process => (Arc::new(ProcessBackend::open(processes)?), None),
+        BackendKind::Process => {
+            let backend = ProcessBackend::open(processes)?;
+            backend.end_unlaunched()?;
+            (Arc::new(backend), None)
+        }
         BackendKind::Slurm => {
             let backend = Arc::new(SlurmBackend::open(processes, slurm, folder.id()).await?);
             (backend.clone(), Some(Source::Allocations(backend)))

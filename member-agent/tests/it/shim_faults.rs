@@ -236,6 +236,29 @@ async fn a_reused_pid_is_not_taken_for_the_shim() {
 }
 
 #[tokio::test]
+async fn the_next_agent_ends_a_pod_that_was_not_launched_and_no_other() {
+    let mut world = ProcessWorld::new();
+    let running = shell("launched", "exec sleep 3600");
+    world.backend().start(running.clone()).await.unwrap();
+    world.config.shim.program = PathBuf::from("true");
+    let prepared = shell("unlaunched", "echo ran");
+    world.backend().start(prepared.clone()).await.unwrap();
+
+    let next = world.backend();
+    next.end_unlaunched().unwrap();
+    let found = state(&next, &prepared.id).await.unwrap();
+    assert!(matches!(&found, PodState::Ended(exit) if exit.reason == ExitReason::NotStarted), "{found:?}");
+    assert!(matches!(state(&next, &running.id).await, Some(PodState::Running { .. })));
+}
+
+#[cfg(debug_assertions)]
+#[test]
+fn a_mutant_that_leaves_an_unlaunched_pod_unknown_is_caught() {
+    let test: fn() = the_next_agent_ends_a_pod_that_was_not_launched_and_no_other;
+    muster_model::mutants::assert_each_is_caught(&[("unlaunched_pods_stay_unknown", test)]);
+}
+
+#[tokio::test]
 async fn a_start_that_never_came_up_is_unknown_until_it_is_settled() {
     let mut world = ProcessWorld::new();
     let real_shim = std::mem::replace(&mut world.config.shim.program, PathBuf::from("true"));

@@ -4,18 +4,19 @@ use std::time::{Duration, Instant};
 
 use muster_backend::folder::system;
 use muster_backend::{BackendError, PodId, PodState, Stop};
+use muster_model::mutant;
 use muster_shim::client::{self, ClientError};
 use muster_shim::durable;
 use muster_shim::identity::Liveness;
 use muster_shim::isolation::Isolation;
 use muster_shim::protocol::Request;
 use muster_shim::record::{ExitReason, ShimRecord};
-use muster_shim::spec::SHIM_FILE;
+use muster_shim::spec::{EXIT_FILE, SHIM_FILE};
 use tracing::warn;
 
 use super::{ANSWER_PATIENCE, ProcessBackend};
 use crate::leftovers;
-use crate::observation::{exit_record, settle};
+use crate::observation::{exit_record, observe, settle};
 
 /// How long SIGKILL may take to be seen.
 const KILL_PATIENCE: Duration = Duration::from_secs(10);
@@ -29,6 +30,31 @@ enum Asked {
 }
 
 impl ProcessBackend {
+    /// Ends the pods that an earlier agent prepared but did not launch. Call it before the first start. Blocks.
+    ///
+    /// The agent stops an unknown pod after half a minute, but each restart begins that wait anew. An agent that keeps
+    /// restarting would therefore never replace such a pod.
+    pub fn end_unlaunched(&self) -> Result<(), BackendError> {
+        for pod in self.folders.list()? {
+            let dir = self.folders.of(&pod);
+            let has_record = dir.join(SHIM_FILE).exists() || dir.join(EXIT_FILE).exists();
+            if has_record || mutant!(unlaunched_pods_stay_unknown) {
+                continue;
+            }
+            // A pod of an earlier boot may have run and lost its record. The look ends that one as lost.
+            let ended = observe(&pod, &dir).and_then(|found| match (found.shim, found.state) {
+                (None, PodState::Unknown { .. }) => {
+                    settle(&dir, ExitReason::NotStarted, "its agent ended before its shim came up")
+                }
+                (_, state) => Ok(state),
+            });
+            if let Err(error) = ended {
+                warn!(%pod, %error, "a pod without a shim stays unknown");
+            }
+        }
+        Ok(())
+    }
+
     pub(super) async fn stop_pod(&self, pod: PodId, stop: Stop) -> Result<(), BackendError> {
         let asked = self.blocking({
             let pod = pod.clone();
