@@ -114,9 +114,16 @@ gang() {
     run "$script" --name "$1" --nodes 4 --workdir project --checkpoint-dir out --checkpoint-every 1s --checkpoint-settle 3s "${@:2}"
 }
 
+# `muster store` would also show the size of an upload that is still open.
+has_stored_all_shards() {
+    rm -rf seen
+    muster outputs job/first --checkpoint --to seen && [ "$(find seen -name 'shard-*' -size 8192k | wc -l)" = 4 ]
+}
+
 store_gang_checkpoint() {
     gang first --detach
     eventually prints '32\.[0-9]+ MiB' muster store
+    eventually has_stored_all_shards
     suspend first
 }
 
