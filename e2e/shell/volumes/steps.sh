@@ -170,6 +170,8 @@ results_without_room_send_nothing() {
     has_sent_no_pack checkpoint
     refuses "were not stored.*the namespace's quota" run "$noise"' >"$MUSTER_OUTPUT/weights"' --namespace tight --workdir project
     has_sent_no_pack output
+    refuses "that --keep names were not stored.*tries again" run "$noise >weights" --namespace tight --workdir project --keep weights
+    has_sent_no_pack file
 }
 
 has_sent_no_pack() {

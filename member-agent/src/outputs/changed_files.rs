@@ -71,7 +71,10 @@ impl Upload {
                     let files = found.select(&found.named);
                     let request = self.request(PodPart::Named, found.left_out().unwrap_or_default());
                     let Err(error) = self.send_part(&files, request.clone()).await else { return changes };
-                    (error, Some((files, request)))
+                    // A failed transfer breaks the connection to a Pod's helper, and a search opens a new one.
+                    let again = Changes::find(&*self.uploads.backend, &self.pod, rules).await;
+                    changes = again.ok().or(changes);
+                    (error, changes.as_ref().map(|found| (found.select(&found.named), request)))
                 }
                 None => (Error::invalid("the pod's working folder cannot be read"), None),
             };

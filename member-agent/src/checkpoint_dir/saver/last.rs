@@ -103,7 +103,11 @@ impl Saver {
             let (error, files) = match self.uploader.look(pods).await {
                 Ok(look) => match self.store(&look, Evidence::Finished).await {
                     Ok(()) | Err(Failure::Obstacle(_)) => return,
-                    Err(Failure::Transfer(error)) => (error, Some(self.final_files(&look))),
+                    Err(Failure::Transfer(error)) => {
+                        // A failed transfer breaks the connection to a Pod's helper, and a look opens a new one.
+                        let look = self.uploader.look(pods).await.unwrap_or(look);
+                        (error, Some(self.final_files(&look)))
+                    }
                 },
                 Err(error) => (error, None),
             };
