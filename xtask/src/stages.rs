@@ -31,7 +31,7 @@ pub const CI_MINUTES: u64 = 35;
 pub const FULL_MINUTES: u64 = 185;
 /// The stage that all runs need.
 pub const BUILD: &str = "build";
-/// The stages that make what others use.
+/// The stages that build or install the programs of the other stages.
 pub const PREPARATIONS: [&str; 4] = [BUILD, "tools", "kubernetes", "add-ons"];
 /// The stages of `--quick`.
 pub const QUICK: [&str; 3] = ["tidy", BUILD, "unit"];

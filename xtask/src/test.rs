@@ -54,8 +54,8 @@ impl Options {
         self.full || !stages::FULL_ONLY.contains(&stage)
     }
 
-    /// Returns the file that records a stage's pass. The build and the installations have none, because later stages need
-    /// what they make.
+    /// Returns the file that records a stage's pass. The build and the installations get no record, and so always run:
+    /// the other stages need the programs that these provide.
     fn record_of(&self, stage: &str) -> Option<PathBuf> {
         let folder = self.resume.as_ref().filter(|_| !stages::PREPARATIONS.contains(&stage))?;
         Some(folder.join(format!("stage-{stage}.passed")))
