@@ -18,6 +18,10 @@ const SIMULATED: &str = "simulated_members";
 /// Name of the gateway's process. No member can have it either.
 const GATEWAY: &str = "local_gateway";
 
+/// How long an agent tries to join. Without it, a busy hub ends the process of `--simulate` while its other members
+/// wait for their answers, and their tokens are then spent.
+const JOIN_PATIENCE: &str = "2m";
+
 pub(super) fn all(layout: &Layout) -> Vec<Plan> {
     controllers(layout)
         .chain(agents(layout))
@@ -109,6 +113,8 @@ fn agent(layout: &Layout, name: &str, dir: PathBuf) -> Plan {
         &hubs.join(","),
         "--join",
         &format!("https://{}", hubs[0]),
+        "--join-patience",
+        JOIN_PATIENCE,
         "--ca-pin",
         &layout.ca_pin(),
     ];
