@@ -5,6 +5,7 @@ mod attempts;
 mod checkpoints;
 pub(crate) mod costs;
 pub(crate) mod dependencies;
+pub(crate) mod events;
 pub(crate) mod exposure;
 pub(crate) mod gpu_states;
 mod holds;

@@ -11,8 +11,7 @@ use muster_api::words::{PipelinePhase, StepState};
 use muster_core::State;
 use muster_kubeapi::kinds::{annotation, render};
 use muster_model::{
-    DurationMs, FleetUse, Job, JobPhase, Key, MicroUsd, MissingOutputs, Object, Status, TimeMs, annotation,
-    kinds,
+    DurationMs, FleetUse, Job, JobPhase, MicroUsd, MissingOutputs, Object, TimeMs, annotation, kinds,
 };
 use muster_pipeline::{Leaf, Pipeline, Record, StepId, is_named, without_indexes};
 use serde_json::Value;
@@ -97,11 +96,8 @@ pub fn detail(state: &State, run: &Object, wanted: Option<&str>, now: TimeMs) ->
 
 /// Returns the reason why steps get no Job now, such as a ResourceQuota. Only the run's Events have it.
 fn obstacle(state: &State, run: &Object, now: TimeMs) -> Option<String> {
-    let start = Key::new(kinds::EVENT, &run.key.namespace, &format!("{}.", run.key.name));
-    let later = state.list(&start.kind, Some(&run.key.namespace), Some(&start));
-    later.take_while(|object| object.key.name.starts_with(&*start.name)).find_map(|object| {
-        let Status::Event(event) = &object.status else { return None };
-        let is_wait = event.involved_uid == run.meta.uid && &*event.reason == "StepWaits";
+    state.events_of(run).find_map(|(_, event)| {
+        let is_wait = &*event.reason == "StepWaits";
         (is_wait && now.since(event.last) < WAIT_IS_OVER).then(|| format!("a step waits: {}", event.message))
     })
 }

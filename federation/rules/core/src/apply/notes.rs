@@ -9,6 +9,7 @@ use muster_model::{
 use super::Step;
 use crate::by_key::ByKey;
 use crate::digest::hash128;
+use crate::state::events::event_namespace;
 
 /// Maximum number of Events, about 0.6 kB each. The oldest are deleted first.
 const EVENTS_MAX: u64 = 200_000;
@@ -71,14 +72,14 @@ impl Step<'_> {
                 // Name by revision, so that an object's Events list in order even within one second.
                 let name = format!("{}.{:016x}", object.key.name, self.next_revision().0);
                 let hash = hash128(&(object.meta.uid, &*event.reason, &*event.message, &*event.source));
-                (Key::new(kinds::EVENT, namespace_of(object), &name), self.event_meta(hash))
+                (Key::new(kinds::EVENT, event_namespace(object), &name), self.event_meta(hash))
             }
         };
         self.store(Object { key, meta, document: Document::default(), status: Status::Event(event) });
         self.bound_events();
     }
 
-    /// Finds an identical earlier Event of this object. There are few to scan, since they expire after an hour.
+    /// Finds an identical earlier Event of this object.
     fn earlier_event(
         &self,
         object: &Object,
@@ -86,18 +87,11 @@ impl Step<'_> {
         message: &str,
         source: &str,
     ) -> Option<Arc<Object>> {
-        let namespace = namespace_of(object);
-        let first = Key::new(kinds::EVENT, namespace, &format!("{}.", object.key.name));
-        let its_own = self.state.list(&first.kind, Some(namespace), Some(&first));
-        let its_own = its_own.take_while(|found| found.key.name.starts_with(&*first.name));
-        let mut its_own = its_own.filter(|found| match &found.status {
-            Status::Event(event) => {
-                event.involved_uid == object.meta.uid
-                    && (&*event.reason, &*event.message, &*event.source) == (reason, message, source)
-            }
-            _ => false,
-        });
-        its_own.next().cloned()
+        let is_identical = |event: &EventSpec| {
+            (&*event.reason, &*event.message, &*event.source) == (reason, message, source)
+        };
+        let (found, _) = self.state.events_of(object).find(|(_, event)| is_identical(event))?;
+        Some(Arc::clone(found))
     }
 
     fn first_event(
@@ -135,9 +129,4 @@ impl Step<'_> {
             self.remove(&event.key);
         }
     }
-}
-
-/// Returns the namespace for an object's Events: its own, or `default`.
-fn namespace_of(object: &Object) -> &str {
-    if object.key.namespace.is_empty() { "default" } else { &object.key.namespace }
 }
