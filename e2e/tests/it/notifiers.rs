@@ -126,6 +126,7 @@ async fn chosen_events_reach_allowed_webhooks() {
     a_standard_key_suits_both_kinds_of_receiver(&receiver).await;
     pauses_are_kept(&receiver).await;
     a_new_leader_goes_on_at_the_cursor(&shell, &receiver, &federation).await;
+    a_job_above_its_cost_limit_is_told_once(&shell, &receiver).await;
     idle_jobs_budgets_and_game_days_are_told(&shell, &receiver).await;
     let _frozen = Frozen::freeze(&federation, "simulated_members");
     assert_eq!(receiver.wait_for("fleet", "MemberLost").await.json()["object"]["name"], "sim-001");
@@ -272,6 +273,28 @@ async fn a_new_leader_goes_on_at_the_cursor(shell: &Terminal, receiver: &Receive
     let ids: BTreeSet<&str> = posts.iter().map(|post| post.header("webhook-id")).collect();
     assert_eq!(ids.len(), 3, "all tries of a message have one id: {posts:?}");
     assert_eq!(posts.iter().filter(|post| post.body.contains("\"done\"")).count(), 1);
+}
+
+async fn a_job_above_its_cost_limit_is_told_once(shell: &Terminal, receiver: &Receiver) {
+    for name in ["first", "second"] {
+        apply(shell, "vision", &own_kind("Placement", name, &json!({"maxHourlyCost": "1000"}))).await;
+        let mut job = simulated_job(name, "90");
+        job["metadata"]["annotations"] = json!({"muster.sh/placement": name});
+        apply(shell, "vision", &job).await;
+        shell.wait_for("admin", &format!("muster why {name} -n vision"), "runs on").await;
+        let patch = json!({"spec": {"maxHourlyCost": "0.01"}});
+        let lower = format!("kubectl -n vision patch placement {name} --type merge -p '{patch}'");
+        shell.ok("admin", &lower, "patched").await;
+        let message = receiver.wait_for("team", &format!(r#""name":"{name}""#)).await.json();
+        assert_eq!(
+            (&message["type"], &message["reason"]),
+            (&json!("Budget"), &json!("MaxHourlyCostExceeded"))
+        );
+    }
+    // The check that found the second job has seen the first one again.
+    let posts = receiver.posts("/hooks/team");
+    assert_eq!(posts.iter().filter(|post| post.body.contains("MaxHourlyCostExceeded")).count(), 2);
+    shell.ok("admin", "muster cancel first second -n vision", "").await;
 }
 
 async fn idle_jobs_budgets_and_game_days_are_told(shell: &Terminal, receiver: &Receiver) {

@@ -3,16 +3,14 @@
 use std::time::Duration;
 
 use muster_core::State;
-use muster_kubeapi::kinds::{StoredKind, admit};
-use muster_model::{Command, Key, Kind, Object, PutMode, kinds};
+use muster_model::{Command, EventSeverity, Kind, Object, kinds};
 use muster_placement::{OverCap, over_cap};
 use muster_views::prices::view;
-use serde_json::json;
 
-use crate::clock::now;
-use crate::hub::{Hub, hub_principal};
-use crate::random::random_uid;
+use crate::hub::Hub;
 
+/// The reason of the Events.
+pub const OVER_CAP_REASON: &str = "MaxHourlyCostExceeded";
 /// The time between two checks while no book and no Placement changes.
 const INTERVAL: Duration = Duration::from_secs(30);
 /// The least time between two checks.
@@ -48,22 +46,21 @@ fn missing_events(state: &State) -> Vec<Command> {
         .collect()
 }
 
-/// The command that creates the Event of a job's attempt, unless the Event exists.
+/// Returns the command that warns about a job, unless its present attempt has a warning.
 fn event(state: &State, job: &Object, over: &OverCap) -> Option<Command> {
-    let name = format!("over-cap.{}.{}", job.meta.uid, job.attempt().map_or(0, |attempt| attempt.epoch.0));
-    let key =
-        Some(Key::new(kinds::EVENT, &job.key.namespace, &name)).filter(|key| state.get(key).is_none())?;
-    let (resource, uid, time) = (&StoredKind::of(&job.key.kind)?.resource, random_uid(), now().to_string());
-    let event = json!({
-        "apiVersion": "v1", "kind": "Event",
-        "metadata": {"name": name, "namespace": *key.namespace, "uid": uid.to_string()},
-        "involvedObject": {
-            "apiVersion": resource.api_version(), "kind": resource.kind,
-            "namespace": *key.namespace, "name": *job.key.name, "uid": job.meta.uid.to_string(),
-        },
-        "type": "Warning", "reason": "MaxHourlyCostExceeded", "message": format!("the job {over}"), "count": 1,
-        "source": {"component": "muster"}, "firstTimestamp": time, "lastTimestamp": time,
-    });
-    let admitted = admit(StoredKind::of(&key.kind)?, event, None).ok()?;
-    Some(Command::Put(Box::new(admitted.put(key, PutMode::Create { uid }, hub_principal(), None))))
+    if has_warning(state, job) {
+        return None;
+    }
+    Some(Command::Note {
+        involved: job.key.clone(),
+        reason: OVER_CAP_REASON.into(),
+        message: format!("the job {over}").into(),
+        severity: EventSeverity::Warning,
+        source: "muster".into(),
+    })
+}
+
+fn has_warning(state: &State, job: &Object) -> bool {
+    let granted_at = job.attempt().map(|attempt| attempt.granted_at).unwrap_or_default();
+    state.events_of(job).any(|(_, event)| &*event.reason == OVER_CAP_REASON && event.last >= granted_at)
 }

@@ -6,6 +6,7 @@ mod caps;
 mod feeds;
 mod fetch;
 
+pub use caps::OVER_CAP_REASON;
 pub use fetch::retry_after;
 use tokio_util::sync::CancellationToken;
 

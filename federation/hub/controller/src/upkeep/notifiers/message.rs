@@ -8,6 +8,8 @@ use muster_model::{
 use muster_proto::history::Told;
 use serde_json::{Value, json};
 
+use crate::pricing::OVER_CAP_REASON;
+
 /// The most characters of an Event's text in a message.
 const TEXT_MAX: usize = 2_000;
 
@@ -84,6 +86,7 @@ fn topic_of(event: &EventSpec) -> Option<NotifierTopic> {
         }
         "NodeQuarantined" | "NodeReleased" if about.is(kinds::CLUSTER) => NotifierTopic::NodeHealth,
         "GameDayStarted" | "GameDayEnded" => NotifierTopic::GameDay,
+        OVER_CAP_REASON if is_job => NotifierTopic::Budget,
         _ if about.is(kinds::BUDGET) => NotifierTopic::Budget,
         _ => return None,
     })
