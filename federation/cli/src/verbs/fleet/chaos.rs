@@ -295,6 +295,9 @@ fn table(answer: &FaultList) -> String {
         if fault.missed == Some(true) {
             state.push_str(" (no effect)");
         }
+        if fault.aborted_at.is_some() && reverted_at.is_none() {
+            state.push_str(" (being ended)");
+        }
         vec![id, kind, target, state, owner, expires_at, reverted_at.unwrap_or_else(|| "-".to_owned())]
     };
     let rows: Vec<_> = answer.faults.iter().map(row).collect();
@@ -335,12 +338,14 @@ mod tests {
         assert_eq!(to_json(&printed(&fault, false)), want);
         want["state"] = json!("active");
         assert_eq!(to_json(&printed(&fault, true)), want);
+        let aborted = Fault { aborted_at: Some("v".to_owned()), ..fault.clone() };
         expect![[r#"
             chaos is stopped: new faults are refused
 
-            ID   KIND   TARGET   STATE    OWNER   EXPIRES   REVERTED
-            f    kill   a        active   remi    t         -
+            ID   KIND   TARGET   STATE                  OWNER   EXPIRES   REVERTED
+            f    kill   a        active                 remi    t         -
+            f    kill   a        active (being ended)   remi    t         -
         "#]]
-        .assert_eq(&table(&FaultList { faults: vec![fault], stopped: true }));
+        .assert_eq(&table(&FaultList { faults: vec![fault, aborted], stopped: true }));
     }
 }
