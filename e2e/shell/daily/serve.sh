@@ -39,6 +39,8 @@ eventually replicas chat 0
 prints asleep muster services chat
 prints 'next request wakes it' muster why isvc/chat
 kubectl wait isvc/chat --for condition=Ready --timeout 0
+prints '"kind": "InferenceService"' muster wait isvc/chat -o json
+refuses '"absent" not found' muster wait isvc/absent
 OPENAI_API_KEY=$(printf '%064d' 0) prints 'revoked.*muster auth key.* 401$' chat chat
 prints 'below /v1.* 401$' call chat/completions -d '{}'
 prints 'x-api-key. holds no key' curl -s -H 'x-api-key: wrong' "$GATEWAY/v1/messages" -d '{"model": "chat"}'
@@ -68,6 +70,7 @@ prints ' 503$' chat chat
 replicas chat 0
 
 refuses 'again and again.*no such tokenizer' muster serve model://chat@1 --name broken --image any --command -- sh -c 'echo no such tokenizer; exit 3'
+refuses 'again and again' muster wait isvc/broken
 eventually prints 'replica: broken-[a-z0-9-]+: program: CrashLoopBackOff' muster services broken -n "$TEAM"
 
 # During a download, each command says what it resets or leaves behind.
@@ -75,5 +78,6 @@ touch hold
 muster serve hf://lab/slow --min-replicas 3 --spread --detach
 prints 'resets --min-replicas .was 3., --spread; repeat' muster serve hf://lab/slow --max-replicas 4 --detach
 eventually prints "runs no Pod; see .muster why isvc/slow -n $TEAM" muster services slow -n "$TEAM"
+refuses 'isvc/slow is not ready after 2 s' muster wait isvc/slow --timeout 2s
 prints 'model slow goes on; .muster delete job hf-fetch-slow' muster delete isvc slow
 rm hold

@@ -23,6 +23,7 @@ use muster_api::words::Verdict;
 use serde_json::Value;
 
 use self::memory::{Context, Need, prefer_recent};
+pub use self::start::wait_until_ready;
 use self::weights::Weights;
 use super::files;
 use super::model::hugging_face::Way;
@@ -171,7 +172,7 @@ pub async fn run(args: ServeArgs) -> anyhow::Result<Exit> {
     show_price(&api, &service, present.is_none()).await?;
     let mut stored = Box::pin(store(&api, &args, &weights, service, &name, present.as_ref())).await?;
     if !args.detach {
-        stored = Box::pin(start::wait(&api, &name)).await?;
+        stored = Box::pin(wait_until_ready(&api, &name)).await?;
     }
     match args.output {
         Some(format) => screen::print(&format.render(&stored)?)?,

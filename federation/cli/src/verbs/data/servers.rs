@@ -43,6 +43,12 @@ impl<'a> Server<'a> {
         Some(Server { kind, name })
     }
 
+    /// Returns the name in a reference to an InferenceService.
+    pub fn inference_service_in(reference: &'a str) -> Option<&'a str> {
+        let server = Server::parse(reference)?;
+        (server.kind.words == INFERENCE_SERVICE.words).then_some(server.name)
+    }
+
     pub fn inference_service(name: &'a str) -> Server<'a> {
         Server { kind: &INFERENCE_SERVICE, name }
     }

@@ -8,12 +8,14 @@ use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use muster_api::jobs::Explanation;
 use muster_api::routes;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use self::progress::Progress;
 use super::logs::parse_duration;
 use super::tracked_job::{Outcome, POLL, TrackedJob, check_outputs, outcome};
 use crate::exit::{Exit, Failure};
+use crate::verbs::data::serve;
+use crate::verbs::data::servers::Server;
 use crate::verbs::input::pick::JobName;
 use crate::verbs::jobs::run::outputs::{Outputs, keeps_files};
 use crate::verbs::jobs::run::report::{INTERRUPTED, Reporter};
@@ -28,10 +30,11 @@ const LINE_INTERVAL: Duration = Duration::from_secs(5);
 /// Arguments of `muster wait`.
 #[derive(Args)]
 #[command(
-    after_help = "Exit code: 0 if the job completes; 1 if it fails, lacks outputs, is deleted, or outlasts --timeout."
+    after_help = "Exit code: 0 if the job completes; 1 if it fails, lacks outputs, is deleted, or outlasts --timeout. \
+                  For an InferenceService, the command waits until it is ready."
 )]
 pub struct WaitArgs {
-    /// JOB, job/JOB, jobset/JOB, NAMESPACE/JOB, or pipelinerun/RUN
+    /// JOB, job/JOB, jobset/JOB, NAMESPACE/JOB, pipelinerun/RUN, or isvc/NAME
     #[arg(value_name = "JOB")]
     job: String,
     /// Stop waiting after this time, such as 90s, 2h or 0s; the job keeps running
@@ -44,11 +47,23 @@ pub struct WaitArgs {
     hub: HubArgs,
 }
 
+impl WaitArgs {
+    /// Returns a timeout that leaves time for the first look at the object.
+    fn limit_with_first_look(&self) -> Duration {
+        self.timeout.unwrap_or(Duration::MAX).max(Duration::from_secs(1))
+    }
+}
+
 /// Waits for the job's end.
 pub async fn run(args: WaitArgs) -> anyhow::Result<Exit> {
     let reporter = Reporter::start(args.output);
     if let Some(run) = pipeline_steps::run_name(&args.job, None)? {
         return Box::pin(await_pipeline(&args, run, reporter)).await;
+    }
+    if let Some(name) = Server::inference_service_in(&args.job) {
+        let service = reporter.or_refuse(Box::pin(await_service(&args, name)).await)?;
+        reporter.print(&service)?;
+        return Ok(Exit::Done);
     }
     let mut job = reporter.or_refuse(find(&args).await)?;
     let result = tokio::select! {
@@ -75,8 +90,7 @@ async fn find(args: &WaitArgs) -> anyhow::Result<TrackedJob> {
 /// A pipeline has steps instead of indexes, so its answer is that of `muster pipeline show`.
 async fn await_pipeline(args: &WaitArgs, run: &str, reporter: Reporter) -> anyhow::Result<Exit> {
     let api = reporter.or_refuse(args.hub.api().map_err(Into::into))?;
-    // The first look needs some time too.
-    let limit = args.timeout.unwrap_or(Duration::MAX).max(Duration::from_secs(1));
+    let limit = args.limit_with_first_look();
     let result = tokio::time::timeout(limit, pipeline::follow(&api, run)).await.unwrap_or_else(|_| {
         let seconds = limit.as_secs();
         Err(Failure::negative(format!(
@@ -91,6 +105,23 @@ async fn await_pipeline(args: &WaitArgs, run: &str, reporter: Reporter) -> anyho
     }
     result?;
     Ok(Exit::Done)
+}
+
+/// Waits as `muster serve` does without `--detach`, and returns the InferenceService.
+async fn await_service(args: &WaitArgs, name: &str) -> anyhow::Result<Value> {
+    if name.is_empty() {
+        return Err(Failure::usage("the service's name is missing; write isvc/NAME").into());
+    }
+    let api = args.hub.api()?;
+    let limit = args.limit_with_first_look();
+    let Ok(service) = tokio::time::timeout(limit, serve::wait_until_ready(&api, name)).await else {
+        let seconds = limit.as_secs();
+        let next = format!("muster why isvc/{name} -n {}", api.namespace);
+        return Err(
+            Failure::negative(format!("isvc/{name} is not ready after {seconds} s; see `{next}`")).into()
+        );
+    };
+    Ok(service?)
 }
 
 async fn await_job(job: &mut TrackedJob, limit: Duration) -> anyhow::Result<Exit> {

@@ -84,6 +84,10 @@ fn namespace_reason(given: &Given<'_>) -> Option<&'static str> {
     if given.command == "why" && given.values("job").any(is_no_job) {
         return None;
     }
+    if given.command == "wait" && given.values("job").any(|word| Server::inference_service_in(word).is_some())
+    {
+        return None;
+    }
     // The flag has an effect as long as one of several jobs uses it.
     let mut jobs = given.values("job").chain(given.values("jobs")).peekable();
     let is_unused = jobs.peek().is_some() && jobs.all(|job| names_another(job, namespace));
@@ -138,6 +142,7 @@ mod tests {
             "muster cancel other/a b -n team",
             "muster outputs pipelinerun/a -n team",
             "muster wait pr/a -n team",
+            "muster wait isvc/a -n team",
             "muster why job/a -n team",
             "muster why isvc/a -n team",
             "muster why workload/a -n team",
@@ -161,6 +166,7 @@ mod tests {
             muster cancel other/a b -n team =>
             muster outputs pipelinerun/a -n team =>
             muster wait pr/a -n team =>
+            muster wait isvc/a -n team =>
             muster why job/a -n team =>
             muster why isvc/a -n team =>
             muster why workload/a -n team =>

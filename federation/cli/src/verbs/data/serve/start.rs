@@ -27,7 +27,7 @@ enum Stage {
 }
 
 /// Returns the InferenceService once it is ready. After a failure, it stays for the user to examine.
-pub async fn wait(api: &Api, name: &str) -> Result<Value, Failure> {
+pub async fn wait_until_ready(api: &Api, name: &str) -> Result<Value, Failure> {
     let began = Instant::now();
     let style = ProgressStyle::with_template("{spinner} {elapsed} {wide_msg}").expect("a constant template");
     let spinner =
@@ -69,11 +69,14 @@ async fn look(api: &Api, name: &str) -> Result<Stage, Failure> {
     }
     let failed = |reason: &str| {
         Failure::negative(format!(
-            "isvc/{name} does not start: {reason}\nRun this command with other flags, or `muster delete isvc {name}`"
+            "isvc/{name} does not start: {reason}\nRun `muster serve` with other flags, or `muster delete isvc {name}`"
         ))
     };
     let message = harmless(ready["message"].as_str().unwrap_or_default());
-    if ["Blocked", "NoGateway", "Stopped"].iter().any(|reason| ready["reason"] == *reason) {
+    if ready["reason"] == "Fetching" {
+        return Ok(Stage::Starting(message));
+    }
+    if ["Blocked", "FetchFailed", "NoGateway", "Stopped"].iter().any(|reason| ready["reason"] == *reason) {
         return Err(failed(&message));
     }
     let deployment = Server::deployment(&format!("{name}-predictor")).read(api).await?;
