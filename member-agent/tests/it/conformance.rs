@@ -203,6 +203,8 @@ async fn a_late_start_runs_nothing(world: &dyn World) {
     assert!(!matches!(state(&*backend, &spec.id).await, Some(PodState::Running { .. })));
 }
 
+/// Checks the time of death that was observed beside the pod. If a kubelet is slow to report it, the backend first gives
+/// an end that it has only inferred from the deadline, without a signal.
 async fn the_fence_ends_a_pod_for_good(world: &dyn World) {
     let backend = world.open().await;
     let mut spec = pod("fenced", Script::ignores_term().template());
@@ -210,7 +212,11 @@ async fn the_fence_ends_a_pod_for_good(world: &dyn World) {
     let after_ms = 3_000 * world.slower();
     spec.fence = Some(grant(sent, after_ms));
     backend.start(spec.clone()).await.unwrap();
-    let exit = await_end(world, &*backend, &spec.id).await;
+    let observed_end = |state: &PodState| match state {
+        PodState::Ended(exit) if exit.code.is_some() || exit.signal.is_some() => Some(exit.clone()),
+        _ => None,
+    };
+    let exit = await_state(world, &*backend, &spec.id, observed_end).await;
     let lived_ms = exit.finished_at_ms - sent.real_ms;
     let in_time = after_ms - 1_500..after_ms;
     assert!(
