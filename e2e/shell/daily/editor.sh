@@ -10,7 +10,8 @@ echo 'print("edited")' >>examples/moons/train.py
 recipe $page rsync >said
 grep -q edited said
 rsync -a dev.muster: back
-diff -r examples/moons back
+test -s back/model.json
+diff -r --exclude model.json --exclude 'metrics.json*' examples/moons back
 
 bin/muster ssh job/dev -L 6007:localhost:6006 -- python -m http.server --bind 127.0.0.1 6006 &
 eventually prints edited curl -fsS http://127.0.0.1:6007/train.py
