@@ -91,6 +91,7 @@ const CLUSTERS: &[&str] = &[
     "workbench",
     "production",
     "managers",
+    "volumes",
     "features",
     "boot",
 ];

@@ -36,7 +36,7 @@ pub const PREPARATIONS: [&str; 4] = [BUILD, "tools", "kubernetes", "add-ons"];
 /// The stages of `--quick`.
 pub const QUICK: [&str; 3] = ["tidy", BUILD, "unit"];
 /// The stages that only `--full` runs. Suites with large outside programs belong here.
-pub const FULL_ONLY: [&str; 18] = [
+pub const FULL_ONLY: [&str; 19] = [
     "add-ons",
     "kube-1",
     "kube-2",
@@ -51,6 +51,7 @@ pub const FULL_ONLY: [&str; 18] = [
     "workbench",
     "production",
     "managers",
+    "volumes",
     "features",
     "boot",
     "site",
@@ -59,7 +60,7 @@ pub const FULL_ONLY: [&str; 18] = [
 
 /// Each stage with those that it follows, its niceness, its budget and its command.
 #[rustfmt::skip]
-pub static STAGES: [Stage; 35] = [
+pub static STAGES: [Stage; 36] = [
     stage("tidy",       &[],                      0,  2, "xtask tidy"),
     stage(BUILD,        &[],                      0, 18, "xtask build"),
     stage("tools",      &[],                      5, 20, TOOLS),
@@ -81,7 +82,8 @@ pub static STAGES: [Stage; 35] = [
     stage("workbench",  &["pages", "add-ons"],    0, 25, "kube --no-add-ons --clusters 1 -- nextest --profile workbench"),
     stage("production", &["workbench"],           0, 15, "kube --no-add-ons -- nextest --profile production"),
     stage("managers",   &["production"],          0, 15, "kube --no-add-ons -- nextest --profile managers"),
-    stage("features",   &["managers"],            0, 15, "kube --no-add-ons --clusters 1 -- nextest --profile features"),
+    stage("volumes",    &["managers"],            0,  4, "kube --no-add-ons --clusters 1 -- nextest --profile volumes"),
+    stage("features",   &["volumes"],             0, 15, "kube --no-add-ons --clusters 1 -- nextest --profile features"),
     stage("boot",       &["features"],            0, 50, "terraform/test/run boot servers"),
     stage("bench",       &["e2e", "kube-1"],       0,  2, "bench all --smoke"),
     stage("scripts",    &[BUILD],                15,  5, "xtask scripts"),
