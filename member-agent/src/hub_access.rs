@@ -16,8 +16,10 @@ impl AgentRoute {
     /// Examines the way to these addresses, each `HOST:PORT`.
     pub(crate) fn to(addresses: &[String]) -> AgentRoute {
         let mut hosts = addresses.iter().filter_map(|address| Some(address.rsplit_once(':')?.0));
+        let is_set = |name: &str| std::env::var_os(name).is_some();
         AgentRoute {
-            starts_in_cluster: std::env::var_os("KUBERNETES_SERVICE_HOST").is_some(),
+            // The boot script sets a variable instead of `hubAccess`, because older agents refuse an entry with that field.
+            starts_in_cluster: is_set("KUBERNETES_SERVICE_HOST") || is_set(variable::ON_NODE),
             has_proxy: hosts.all(|host| muster_proxy::of(host).is_some()),
         }
     }

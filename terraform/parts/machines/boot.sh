@@ -282,7 +282,7 @@ start_agent() {
 
 # run_agent FLAGS
 run_agent() {
-    put "$ETC/agent.env" <<<"MUSTER_JOIN_TOKEN=$JOIN_TOKEN"
+    printf '%s\n' "MUSTER_JOIN_TOKEN=$JOIN_TOKEN" MUSTER_ON_NODE=1 | put "$ETC/agent.env"
     service muster-agent "$BIN/muster agent --name $MEMBER --join $JOIN_URL --ca-pin $CA_PIN --join-patience 5m \
         --members-entry $ETC/entry.json --kubeconfig $KUBECONFIG --state /var/lib/muster-agent $1" "EnvironmentFile=$ETC/agent.env"
 }

@@ -94,6 +94,8 @@ pub const JOIN_TOKEN_FILE: &str = "MUSTER_JOIN_TOKEN_FILE";
 pub const METADATA_URL: &str = "MUSTER_METADATA_URL";
 /// The time between two samples of GPU use.
 pub const GPU_SAMPLE_INTERVAL: &str = "MUSTER_GPU_SAMPLE_INTERVAL";
+/// Set for an agent that runs on a Node of its cluster, outside a Pod. It then assumes that Pods reach the hub too.
+pub const ON_NODE: &str = "MUSTER_ON_NODE";
 /// The invitation with which a replica joins its hub.
 pub const REPLICA_INVITATION: &str = "MUSTER_REPLICA_INVITATION";
 /// The origins whose web pages may call a gateway, separated by commas.
