@@ -4,6 +4,7 @@
 
 use std::fs;
 use std::net::Ipv4Addr;
+use std::os::unix::fs::chown;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -18,6 +19,8 @@ const BUCKET: &str = "s3://muster/backups";
 /// It outlasts the test, and ends by itself after a failure.
 const LONG: Script = Script::Beats(6_000);
 const REPLICAS: [u8; 3] = [1, 2, 3];
+/// The uid of the user that owns the replicas' folders, as `muster-hub` does under systemd.
+const HUB_USER: u32 = 4321;
 
 /// The machines of the replicas. Each generation has other addresses.
 #[derive(Clone, Copy)]
@@ -161,13 +164,18 @@ impl Site {
         let keys = self.federation.dir.join("keys/secrets.key");
         let mut source = BUCKET.to_owned();
         for number in REPLICAS {
-            let config = self.data_dir(number).join("config.json");
+            let data_dir = self.data_dir(number);
+            chown(&data_dir, Some(HUB_USER), None).unwrap();
+            let config = data_dir.join("config.json");
             let said = self.run(&format!(
                 "restore {source} --secrets-key {} --config {}",
                 keys.display(),
                 config.display()
             ));
             said.split([' ', ';']).find(|word| word.ends_with(".backup")).unwrap().clone_into(&mut source);
+            let mut find = Command::new("find");
+            let foreign = find.arg(&data_dir).args(["!", "-uid", &HUB_USER.to_string()]).output().unwrap();
+            assert!(foreign.status.success() && foreign.stdout.is_empty(), "{foreign:?}");
         }
     }
 

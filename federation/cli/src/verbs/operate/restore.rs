@@ -2,8 +2,10 @@
 
 use std::fs;
 use std::net::Ipv4Addr;
+use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 
+use anyhow::Context;
 use clap::Args;
 use muster_controller::backup::{Found, RestoreTarget, Search};
 use muster_controller::config::ControllerConfig;
@@ -80,6 +82,7 @@ async fn restore_one(args: &RestoreArgs, file: &Path) -> anyhow::Result<(Found, 
     let keys = args.secrets_key.clone().unwrap_or_else(|| config.key_file());
     found.backup.check_keys(&keys).map_err(unusable)?;
     found.backup.lay(&[RestoreTarget::of(&config)?]).map_err(unusable)?;
+    hand_over(&config.data_dir).map_err(unusable)?;
 
     let mut next = format!("muster controller --config {}", file.display());
     if let Some(name) = &args.name {
@@ -89,6 +92,31 @@ async fn restore_one(args: &RestoreArgs, file: &Path) -> anyhow::Result<(Found, 
         next += &format!(" --secrets-key {}", keys.display());
     }
     Ok((found, format!("{next}, once all hub replicas are restored from this backup")))
+}
+
+/// Gives root's files in a replica's folder to the folder's owner. An administrator restores as root, but the replica runs
+/// as that owner, and systemd corrects the files only if the folder itself has the wrong one.
+fn hand_over(data_dir: &Path) -> anyhow::Result<()> {
+    let owner = fs::metadata(data_dir)?;
+    if !nix::unistd::geteuid().is_root() || owner.uid() == 0 {
+        return Ok(());
+    }
+    let mut folders = vec![data_dir.to_owned()];
+    while let Some(folder) = folders.pop() {
+        for entry in fs::read_dir(&folder).with_context(|| format!("{}: cannot be read", folder.display()))? {
+            let path = entry?.path();
+            let metadata = fs::symlink_metadata(&path)?;
+            if metadata.uid() == 0 {
+                lchown(&path, Some(owner.uid()), Some(owner.gid())).with_context(|| {
+                    format!("{}: is restored, but cannot be given to the folder's owner", path.display())
+                })?;
+            }
+            if metadata.is_dir() {
+                folders.push(path);
+            }
+        }
+    }
+    Ok(())
 }
 
 async fn find(args: &RestoreArgs, federation: Option<&str>, scratch: &Path) -> Result<Found, Failure> {
