@@ -122,6 +122,13 @@ async fn add(args: AddArgs) -> anyhow::Result<()> {
         );
     }
     warn_about_shared_users(&api).await;
+    if !args.dry_run {
+        // Standard output has only the objects, so that they can be saved as a file.
+        let (name, namespace) = (&team.team, team.namespace());
+        screen::warn(&format!(
+            "team {name} may use the namespace {namespace}; a member gets a kubeconfig with: muster user add NAME --namespace {namespace}"
+        ));
+    }
     Ok(())
 }
 
