@@ -65,13 +65,18 @@ impl Desk<'_> {
     }
 }
 
-async fn run(session: &str, muster: &Path, bug: &str) -> Option<Result<(), String>> {
-    let [kubectl, kfp] = tools::or_skip([Tool::Kubectl134, Tool::Kfp])?;
+/// Returns the options of a session's hub.
+pub fn options_for(session: &str) -> Options {
     let mut args = vec!["--controllers=1".to_owned()];
     // A session may have the settings of its store beside it.
     let store = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("shell/daily/{session}.json"));
     args.extend(store.exists().then(|| format!("--store-config={}", store.display())));
-    let options = Options { args, ..Options::steady() };
+    Options { args, ..Options::steady() }
+}
+
+async fn run(session: &str, muster: &Path, bug: &str) -> Option<Result<(), String>> {
+    let [kubectl, kfp] = tools::or_skip([Tool::Kubectl134, Tool::Kfp])?;
+    let options = options_for(session);
     let federation = Federation::start(&if bug.is_empty() { options } else { options.with_bug(bug) });
     let kfp = kfp.with_file_name("kfp-environment/bin").display().to_string();
     let mut variables = vec![("MUSTER_BUG", bug.to_owned()), ("KFP", kfp)];

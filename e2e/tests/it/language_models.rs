@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use muster_e2e::local::{Federation, Options, muster_exe};
+use muster_e2e::local::{Federation, muster_exe};
 use muster_e2e::tools::{self, Tool};
 
-use crate::daily::Desk;
+use crate::daily::{Desk, options_for};
 
 /// Returns the variables that name the programs and the model.
 pub fn variables(python: &Path, model: &Path) -> Vec<(&'static str, String)> {
@@ -29,8 +29,7 @@ async fn passes_with(session: &str, further: Vec<(&'static str, String)>) {
     else {
         return;
     };
-    let federation =
-        Federation::start(&Options { args: vec!["--controllers=1".to_owned()], ..Options::steady() });
+    let federation = Federation::start(&options_for(session));
     let mut variables = variables(&python, &model);
     variables.extend(further);
     let places = [("IMAGE", "none"), ("REGION", "aws-use1-spot"), ("REFUGE", "onprem-berlin")];
