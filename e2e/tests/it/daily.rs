@@ -263,8 +263,10 @@ async fn catches(session: &str, bugs: &[(&str, &str)]) {
 
 #[cfg(debug_assertions)]
 #[tokio::test]
-async fn a_mutant_that_hides_a_failed_copy_is_caught() {
-    catches("ssh", &[("sftp_writes_are_not_awaited", "succeeded: sftp")]).await;
+async fn mutants_that_break_a_copy_are_caught() {
+    let bugs =
+        [("sftp_writes_are_not_awaited", "succeeded: sftp"), ("ssh_input_is_sent_whole", "lacks ^12000000$")];
+    catches("ssh", &bugs).await;
 }
 
 #[cfg(debug_assertions)]

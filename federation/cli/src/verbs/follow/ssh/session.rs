@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures::{SinkExt, StreamExt};
+use muster_model::mutant;
 use russh::server::Msg;
 use russh::{Channel, ChannelMsg, ChannelReadHalf, ChannelWriteHalf};
 use tokio::io::AsyncWriteExt;
@@ -11,7 +12,7 @@ use tokio_tungstenite::tungstenite::Message;
 use super::remote::Remote;
 use super::sftp::Sftp;
 use crate::exit::Failure;
-use crate::verbs::follow::conversation::{END_OF_INPUT, listen, message, size_message};
+use crate::verbs::follow::conversation::{END_OF_INPUT, PART_BYTES, listen, message, size_message};
 
 pub const SFTP: &str = "sftp";
 /// Runs bash or sh with the arguments. It is no login shell, whose profile would reset the image's PATH.
@@ -33,6 +34,12 @@ pub async fn serve(remote: Arc<Remote>, channel: Channel<Msg>) {
     let mut session = Session { remote, from_client, to_client, terminal: None };
     let ended = Box::pin(session.run()).await;
     let _client_is_gone = session.close(ended).await;
+}
+
+/// While a command does not read, the library joins the client's packets. The hub refuses a message that large.
+fn input_messages(data: &[u8]) -> Vec<Message> {
+    let part_bytes = if mutant!(ssh_input_is_sent_whole) { usize::MAX } else { PART_BYTES };
+    data.chunks(part_bytes).map(|part| message(0, part)).collect()
 }
 
 impl Session {
@@ -63,21 +70,21 @@ impl Session {
         let has_terminal = size.is_some();
         let (mut to_pod, mut from_pod) = self.remote.open(&script, arguments, has_terminal).await?.split();
         let inward = async {
-            let mut next = size;
+            let mut next = Vec::from_iter(size);
             loop {
-                if let Some(message) = next {
+                for message in next {
                     // The command's output and exit code may still be on their way.
                     let _has_ended = to_pod.send(message).await;
                 }
                 next = match self.from_client.wait().await {
-                    Some(ChannelMsg::Data { data }) => Some(message(0, &data)),
+                    Some(ChannelMsg::Data { data }) => input_messages(&data),
                     // The end of a terminal's input would hang up on the command.
-                    Some(ChannelMsg::Eof) if !has_terminal => Some(END_OF_INPUT),
+                    Some(ChannelMsg::Eof) if !has_terminal => vec![END_OF_INPUT],
                     Some(ChannelMsg::WindowChange { col_width, row_height, .. }) => {
-                        Some(size_message(col_width, row_height))
+                        vec![size_message(col_width, row_height)]
                     }
                     Some(ChannelMsg::Close) | None => return,
-                    Some(_) => None,
+                    Some(_) => Vec::new(),
                 };
             }
         };

@@ -34,6 +34,7 @@ const CLOSE: u8 = 255;
 
 /// The longest message of a client; kubectl sends 32 KiB.
 const MESSAGE_MAX: usize = 1 << 20;
+const TOO_LONG: &str = "a message may have 1 MiB at most; send the input in smaller parts";
 /// The most bytes of one frame to the pod.
 const PART_BYTES: usize = 32 << 10;
 /// Interval between pings to the client.
@@ -51,9 +52,8 @@ pub async fn serve(
     pipe: ExecPipe,
     withdrawn: impl Future<Output = ()>,
 ) {
-    let config =
-        WebSocketConfig::default().max_message_size(Some(MESSAGE_MAX)).max_frame_size(Some(MESSAGE_MAX));
-    let socket = WebSocketStream::from_raw_socket(TokioIo::new(connection), Role::Server, Some(config)).await;
+    let socket =
+        WebSocketStream::from_raw_socket(TokioIo::new(connection), Role::Server, Some(config())).await;
     let (mut to_client, mut from_client) = socket.split();
     let ExecPipe { to_pod, from_pod } = pipe;
     let heard = Notify::new();
@@ -76,6 +76,10 @@ pub async fn serve(
         let goodbye = async { while let Some(Ok(_)) = from_client.next().await {} };
         let _waited = tokio::time::timeout(GOODBYE, goodbye).await;
     }
+}
+
+fn config() -> WebSocketConfig {
+    WebSocketConfig::default().max_message_size(Some(MESSAGE_MAX)).max_frame_size(Some(MESSAGE_MAX))
 }
 
 async fn dismiss(client: &mut (impl Sink<Message, Error = Error> + Unpin)) -> Result<(), Error> {
@@ -153,7 +157,15 @@ async fn listen(
     to_pod: mpsc::Sender<ExecFrame>,
     heard: &Notify,
 ) -> Option<&'static str> {
-    while let Some(Ok(message)) = client.next().await {
+    while let Some(message) = client.next().await {
+        let message = match message {
+            Ok(message) => message,
+            Err(Error::Capacity(_)) => return Some(TOO_LONG),
+            Err(error) => {
+                tracing::debug!(%error, "the client's stream broke");
+                return None;
+            }
+        };
         heard.notify_one();
         let bytes = match message {
             Message::Binary(bytes) => bytes,
@@ -272,6 +284,16 @@ mod tests {
     fn a_mutant_that_speaks_first_is_caught() {
         let caught_by = ("greeted_unheard", a_client_is_told_nothing_before_it_reads as fn());
         muster_model::mutants::assert_each_is_caught(&[caught_by]);
+    }
+
+    #[tokio::test]
+    async fn a_message_above_the_limit_is_refused_with_the_reason() {
+        let (near, far) = tokio::io::duplex(2 * MESSAGE_MAX);
+        let mut client = WebSocketStream::from_raw_socket(near, Role::Client, None).await;
+        let mut server = WebSocketStream::from_raw_socket(far, Role::Server, Some(config())).await;
+        client.send(message(STDIN, &vec![0; MESSAGE_MAX])).await.unwrap();
+        let (to_pod, _pod) = mpsc::channel(1);
+        assert_eq!(listen(&mut server, Protocol::V5, to_pod, &Notify::new()).await, Some(TOO_LONG));
     }
 
     #[test]
