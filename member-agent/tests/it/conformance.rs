@@ -208,10 +208,20 @@ async fn a_late_start_runs_nothing(world: &dyn World) {
 async fn the_fence_ends_a_pod_for_good(world: &dyn World) {
     let backend = world.open().await;
     let mut spec = pod("fenced", Script::ignores_term().template());
-    let sent = world.now();
+    let mut sent = world.now();
     let after_ms = 3_000 * world.slower();
     spec.fence = Some(grant(sent, after_ms));
     backend.start(spec.clone()).await.unwrap();
+    // A busy site may start the pod later than one grant lasts, so the test renews until then, as an agent does.
+    let began = sent;
+    while !matches!(state(&*backend, &spec.id).await, Some(PodState::Running { .. })) {
+        assert!(u128::from(world.now().elapsed_ms(began)) < PATIENCE.as_millis(), "the pod does not start");
+        if world.now().elapsed_ms(sent) > after_ms / 3 {
+            sent = world.now();
+            backend.renew(spec.id.clone(), grant(sent, after_ms)).await.unwrap();
+        }
+        world.tick().await;
+    }
     let observed_end = |state: &PodState| match state {
         PodState::Ended(exit) if exit.code.is_some() || exit.signal.is_some() => Some(exit.clone()),
         _ => None,
