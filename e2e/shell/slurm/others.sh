@@ -45,7 +45,8 @@ a_full_site_looks_full() {
     fill_site --gres gpu:3
     free_gpus_are 2
     prints 'campus .* 6/8 ' kubectl get cluster campus
-    prints 'other users hold the GPUs' muster run --gpus 4 --plan -- true
+    # The wait is only assumed until the agent has Slurm's next estimate.
+    prints "partition gpu, (assumed since other users hold the GPUs|by Slurm's estimate)" muster run --gpus 4 --plan -- true
     sleeper waiting --nodes 2 --gpus 4
     eventually prints 'other jobs have the GPUs' muster why waiting
     scancel "$(slurm_id waiting)"
