@@ -36,7 +36,7 @@ diff -r tree back
 ssh dev.muster 'exec cat >piped' <tree/weights
 ssh dev.muster cat piped | cmp - tree/weights
 # Input piles up before a command that reads late.
-head -c 12000000 /dev/zero | prints '^12000000$' ssh dev.muster 'sleep 1; wc -c'
+head -c 40000000 /dev/zero | prints '^40000000$' ssh dev.muster 'sleep 3; wc -c'
 refuses 'No such file' scp dev.muster:missing .
 ssh dev.muster 'head -c 100001 tree/weights >half'
 printf '%s\n' 'reput tree/weights half' 'rename half whole' 'get whole' 'rm whole' | sftp -b - dev.muster

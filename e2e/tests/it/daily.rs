@@ -264,8 +264,10 @@ async fn catches(session: &str, bugs: &[(&str, &str)]) {
 #[cfg(debug_assertions)]
 #[tokio::test]
 async fn mutants_that_break_a_copy_are_caught() {
-    let bugs =
-        [("sftp_writes_are_not_awaited", "succeeded: sftp"), ("ssh_input_is_sent_whole", "lacks ^12000000$")];
+    let bugs = [
+        ("sftp_writes_are_not_awaited", "succeeded: sftp"),
+        ("ssh_input_is_sent_whole", "send the input in smaller parts"),
+    ];
     catches("ssh", &bugs).await;
 }
 

@@ -14,6 +14,7 @@ use hyper_util::rt::TokioIo;
 use muster_model::mutant;
 use muster_proto::federation::{ExecFrame, StreamError, StreamErrorCode, TerminalSize};
 use serde::Deserialize;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{Notify, mpsc};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
@@ -67,6 +68,11 @@ pub async fn serve(
             said
         }
         wrong = listen(&mut from_client, protocol, to_pod, &heard) => match wrong {
+            Some(TOO_LONG) => {
+                let socket = to_client.reunite(from_client).expect("halves of one socket");
+                let _waited = tokio::time::timeout(GOODBYE, refuse_long_message(socket)).await;
+                return;
+            }
             Some(reason) => close(&mut to_client, CloseCode::Protocol, reason).await,
             // The client is gone.
             None => return,
@@ -80,6 +86,18 @@ pub async fn serve(
 
 fn config() -> WebSocketConfig {
     WebSocketConfig::default().max_message_size(Some(MESSAGE_MAX)).max_frame_size(Some(MESSAGE_MAX))
+}
+
+/// Names the limit, and discards the rest of the input. A socket that closes with unread bytes is reset, and the client
+/// would then lose the explanation.
+async fn refuse_long_message(
+    mut socket: WebSocketStream<impl AsyncRead + AsyncWrite + Unpin>,
+) -> Result<(), Error> {
+    let error = StreamError { code: StreamErrorCode::Internal, message: TOO_LONG.to_owned() };
+    socket.send(message_of(&outcome::failed(&error))).await?;
+    close(&mut socket, CloseCode::Size, TOO_LONG).await?;
+    tokio::io::copy(socket.get_mut(), &mut tokio::io::sink()).await?;
+    Ok(())
 }
 
 async fn dismiss(client: &mut (impl Sink<Message, Error = Error> + Unpin)) -> Result<(), Error> {
