@@ -18,6 +18,11 @@ fn minutes(count: u64) -> DurationMs {
 
 /// Gives `campus` a partition of four hours with this wait, and adds the lines.
 fn site(wait: u64, lines: &str) -> World {
+    shared_site(wait, 0, lines)
+}
+
+/// The same, where other users hold so many of the eight GPUs.
+fn shared_site(wait: u64, foreign_gpus: u32, lines: &str) -> World {
     let mut world = world(FLEET);
     let partition = SitePartition {
         namespace: "default".into(),
@@ -27,7 +32,7 @@ fn site(wait: u64, lines: &str) -> World {
         wait: minutes(wait),
         is_observed: false,
         is_contested: Added(false),
-        foreign_gpus: Added(0),
+        foreign_gpus: Added(foreign_gpus),
     };
     let mut cluster = world.cluster("campus").clone();
     *Arc::make_mut(&mut cluster.status.hardware).queue =
@@ -61,6 +66,18 @@ fn a_job_goes_to_the_cloud_when_the_wait_costs_more() {
     assert_eq!(chosen(600, "job j 1x1"), "campus");
     assert_eq!(chosen(15, "namespace wait=10\njob j 1x1"), "campus");
     assert_eq!(chosen(20, "namespace wait=10\njob j 1x1"), "cloud");
+}
+
+#[test]
+fn a_wait_is_assumed_while_other_users_hold_the_gpus_and_slurm_promises_none() {
+    let member = |foreign_gpus, wait_cost: u32| {
+        let world = shared_site(0, foreign_gpus, &format!("namespace wait={wait_cost}\njob j 1x4"));
+        plan(&world.view, NOW).plan.assignments[0].2.member.to_string()
+    };
+    // The cloud costs $12 more, which is ten minutes of waiting at $72 an hour.
+    assert_eq!(member(6, 80), "cloud");
+    assert_eq!(member(6, 60), "campus");
+    assert_eq!(member(4, 80), "campus", "the job fits beside the others");
 }
 
 #[test]
