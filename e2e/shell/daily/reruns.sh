@@ -66,6 +66,7 @@ muster run --name applied --nodes 2 --workdir project --dry-run -- sh -c 'echo "
 muster apply -f job.yaml
 commit_all project
 prints unchanged muster apply -f job.yaml
+prints unchanged muster apply -f job.yaml --dry-run
 prints "Commit: +$(git -C project rev-parse HEAD~)" muster describe job/applied
 prints '2 of 3' muster rerun applied --nodes 3
 refuses 'is a gang' muster rerun applied:1

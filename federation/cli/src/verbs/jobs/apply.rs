@@ -68,6 +68,8 @@ struct Applied {
     reply: Reply,
     /// Whether the object existed without the annotation of an earlier apply.
     is_adopted: bool,
+    /// The change that was sent for an existing object.
+    patch: Value,
 }
 
 /// An object, and the folder of its file.
@@ -209,7 +211,7 @@ async fn read_and_write(api: &Api, targets: &[&Target]) -> Result<Vec<Applied>, 
     }
     let written = results.iter_mut().zip(targets).filter(|(applied, _)| applied.verb != UNCHANGED);
     for ((applied, target), reply) in written.zip(batch::send(api, writes).await?) {
-        if applied.verb == CONFIGURED && !target.dry_run && version(&reply) == version(&applied.reply) {
+        if applied.verb == CONFIGURED && is_unchanged(applied, &reply, target.dry_run) {
             applied.verb = UNCHANGED;
         }
         applied.reply = reply;
@@ -217,8 +219,14 @@ async fn read_and_write(api: &Api, targets: &[&Target]) -> Result<Vec<Applied>, 
     Ok(results)
 }
 
-fn version(reply: &Reply) -> Value {
-    reply.json().unwrap_or_default()["metadata"]["resourceVersion"].clone()
+/// Compares the object that was read with the reply to its patch.
+fn is_unchanged(applied: &Applied, reply: &Reply, is_dry_run: bool) -> bool {
+    let before = applied.reply.json().unwrap_or_default();
+    let after = reply.json().unwrap_or_default();
+    // A dry run never raises the version.
+    let has_same_version =
+        !is_dry_run && before["metadata"]["resourceVersion"] == after["metadata"]["resourceVersion"];
+    has_same_version || merge::had_no_effect(&applied.patch, &before, &after)
 }
 
 /// One object as the file wants it, and its place on the hub.
@@ -278,8 +286,13 @@ impl Target {
     fn plan(&self, mut found: Reply) -> (Applied, Option<BatchedRequest>) {
         // Only the warnings of writes concern the file.
         found.warnings.clear();
-        let mut expected =
-            Applied { name: self.name.clone(), verb: UNCHANGED, reply: found, is_adopted: false };
+        let mut expected = Applied {
+            name: self.name.clone(),
+            verb: UNCHANGED,
+            reply: found,
+            is_adopted: false,
+            patch: Value::Null,
+        };
         let text = merge::last_applied_text(&self.object);
         if expected.reply.status == StatusCode::NOT_FOUND {
             expected.verb = CREATED;
@@ -299,7 +312,9 @@ impl Target {
             return (expected, None);
         }
         expected.verb = CONFIGURED;
-        (expected, Some(self.write(&Method::PATCH, &self.path, &patch)))
+        let write = self.write(&Method::PATCH, &self.path, &patch);
+        expected.patch = patch;
+        (expected, Some(write))
     }
 
     fn write(&self, method: &Method, path: &str, body: &Value) -> BatchedRequest {
@@ -317,7 +332,7 @@ impl Target {
 
 /// Prints an object's warnings and returns its line. With JSON or YAML output, the object goes to `objects` instead.
 fn report(applied: Applied, args: &ApplyArgs, objects: &mut Vec<Value>) -> Result<String, Failure> {
-    let Applied { name, verb, reply, is_adopted } = applied;
+    let Applied { name, verb, reply, is_adopted, .. } = applied;
     if is_adopted {
         screen::warn(&format!(
             "muster: warning: {name} was not created by apply; fields that the file omits are kept"

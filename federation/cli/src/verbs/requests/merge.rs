@@ -74,6 +74,19 @@ pub fn three_way(original: Option<&Value>, wanted: &Value, current: &Value) -> V
     Value::Object(fields(original.and_then(Value::as_object), wanted, current))
 }
 
+/// Whether a patch has left an object as it was. The hub normalises quantities, so a patch may set `1` where `"1"` stands.
+///
+/// The object's version cannot tell, because the status and annotations of a running job change by themselves.
+pub fn had_no_effect(patch: &Value, before: &Value, after: &Value) -> bool {
+    let content = |object: &Value| {
+        let mut fields = object.as_object().cloned().unwrap_or_default();
+        fields.remove("metadata");
+        fields.remove("status");
+        fields
+    };
+    patch.get("metadata").is_none() && content(before) == content(after)
+}
+
 fn fields(
     original: Option<&Map<String, Value>>,
     wanted: &Map<String, Value>,

@@ -75,3 +75,12 @@ fn the_annotation_is_what_kubectl_writes() {
     assert_eq!(last_applied_text(&applied), want);
     assert_eq!(last_applied_text(&annotated(&applied, want)), want);
 }
+
+#[test]
+fn a_patch_has_no_effect_if_only_the_hub_has_changed_the_object() {
+    let job = |gpus: &str, version: &str, active: u32| json!({"metadata": {"resourceVersion": version}, "spec": {"gpus": gpus}, "status": {"active": active}});
+    let before = job("1", "7", 0);
+    assert!(had_no_effect(&json!({"spec": {"gpus": 1}}), &before, &job("1", "9", 1)));
+    assert!(!had_no_effect(&json!({"spec": {"gpus": 2}}), &before, &job("2", "8", 0)));
+    assert!(!had_no_effect(&json!({"metadata": {"labels": {"a": "b"}}}), &before, &job("1", "8", 0)));
+}
