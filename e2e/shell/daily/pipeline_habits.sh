@@ -58,3 +58,12 @@ wait $follower
 prints $'^monday\nbase\nsplit$' muster logs pipelinerun/weekly --step evaluate
 muster store remove "$split"
 kubectl delete dataset raw
+
+# A folder that nobody uses gives way to an upload, and the older one that a run has returned does not.
+for name in first second; do
+    head -c 5000000 /dev/urandom >raw/filler
+    muster dataset add $name raw
+    kubectl delete dataset $name
+done
+prints 'folder +pipelinerun/paths' muster store
+muster outputs pipelinerun/paths --to again

@@ -285,6 +285,7 @@ async fn mutants_that_lose_results_are_caught() {
         ("changed_downloads_stay", "added-later"),
     ];
     catches("full_store", &bugs).await;
+    catches("pipeline_habits", &[("returned_outputs_give_way", "lacks folder +pipelinerun/paths")]).await;
     catches("kept_files", &[("background_processes_are_killed_at_once", "lacks warning: sh still ran")])
         .await;
 }

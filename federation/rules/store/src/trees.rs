@@ -31,10 +31,10 @@ enum Turn {
 /// Returns the trees that give way to an upload for this purpose, in their turns and then from the one that was used
 /// longest ago.
 ///
-/// `templates` are the working folders of future jobs, which the state does not index. Outputs, named files and final
+/// `kept` are folders whose users the state does not index, such as those of future jobs. Outputs, named files and final
 /// checkpoints never give way, because the store may have their only copy. Nor does a slot's last checkpoint before its
 /// success. Files that give way themselves displace no checkpoint.
-pub fn spare_trees(state: &State, templates: &BTreeSet<Key>, arriving: &TreePurpose) -> Vec<Key> {
+pub fn spare_trees(state: &State, kept: &BTreeSet<Key>, arriving: &TreePurpose) -> Vec<Key> {
     let mut spare = Vec::new();
     for (key, tree) in trees(state, None).filter(|(_, tree)| !tree.is_upload()) {
         let turn = match &tree.purpose {
@@ -47,7 +47,7 @@ pub fn spare_trees(state: &State, templates: &BTreeSet<Key>, arriving: &TreePurp
             TreePurpose::Awaited(_) => continue,
         };
         let is_stronger = turn == Turn::Checkpoints && arriving.is_optional();
-        if is_stronger || templates.contains(key) || state.is_tree_used(key) {
+        if is_stronger || kept.contains(key) || state.is_tree_used(key) {
             continue;
         }
         let last_use_ms = tree.expires.0.saturating_sub(tree.keep.0);

@@ -19,6 +19,7 @@ mod own_trees;
 mod replicas;
 mod room;
 mod scrub;
+mod spare;
 mod templates;
 mod turns;
 mod unreadable;
@@ -30,6 +31,7 @@ pub use handle::{Store, status_of};
 pub use own_trees::is_temporary;
 #[cfg(test)]
 pub use scrub::verify_all;
+pub use spare::{returned_folders, spare_trees};
 #[cfg(test)]
 pub use templates::renew_templates;
 pub use templates::{template_folders, template_users};

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use muster_core::State;
 use muster_files::{Error, PACK_BYTES_MAX, Pack, PackKey};
 use muster_model::{Answer, Command, ContentDigest, FaultKind, Key, RemoveTree, TreeCommand, TreePurpose};
-use muster_store::{Arrival, Limits, Outlook, PackSizes, Shortage, Usage, spare_trees, trees};
+use muster_store::{Arrival, Limits, Outlook, PackSizes, Shortage, Usage, trees};
 use tokio::sync::Mutex;
 
 use super::handle::{GONE, Store};
-use super::templates::template_folders;
+use super::spare::spare_trees;
 use crate::hub::hub_principal;
 
 pub struct Room {
@@ -109,7 +109,7 @@ impl Room {
             return full;
         }
         let Some(lease) = state.tree(upload) else { return full };
-        let spare = spare_trees(&state, &template_folders(&state), &lease.purpose);
+        let spare = spare_trees(&state, &lease.purpose);
         let Some(oldest) = spare.into_iter().find(|tree| tree.namespace == upload.namespace) else {
             return full;
         };
@@ -130,7 +130,7 @@ impl Room {
 
     /// Measures the room that a namespace could get for new files.
     pub async fn outlook(&self, state: &State, namespace: &str) -> Result<Outlook, Error> {
-        let spare = spare_trees(state, &template_folders(state), &TreePurpose::Folder);
+        let spare = spare_trees(state, &TreePurpose::Folder);
         let namespaces = BTreeSet::from_iter(trees(state, None).map(|(key, _)| Arc::clone(&key.namespace)));
         let mut outlook =
             Outlook { limits: self.limits(), namespace_bytes: 0, total_bytes: 0, disk_room_bytes: None };
@@ -161,11 +161,11 @@ impl Room {
         let replaced =
             purpose.pod().is_some().then(|| purpose.key(&upload.namespace, ContentDigest([0; 32])));
         let arrival = Arrival { upload, replaces: replaced.as_ref(), offered: &books.offered };
-        // Finding the spare trees reads all templates, which is worth it only if room is short.
+        // Finding the spare trees reads all templates and runs, which is worth it only if room is short.
         if books.usage.make_room(&state, limits, &arrival, &[]).is_ok() {
             return Ok(());
         }
-        let spare = spare_trees(&state, &template_folders(&state), purpose);
+        let spare = spare_trees(&state, purpose);
         for tree in books.usage.make_room(&state, limits, &arrival, &spare).map_err(refusal)? {
             self.remove(tree).await?;
         }

@@ -11,11 +11,10 @@ use muster_api::supplies::Supply;
 use muster_api::words::SupplyKind;
 use muster_core::State;
 use muster_model::{Key, Kind, TreePurpose, kinds};
-use muster_store::spare_trees;
 
 use super::supply::{LOW_PERCENT, filling, percent};
 use crate::blocking;
-use crate::store::{Uploads, template_folders};
+use crate::store::{Uploads, spare_trees};
 
 const PAUSE_MIN: Duration = Duration::from_secs(2);
 /// A pause lasts so many times as long as its measurement, because uploads wait during that.
@@ -80,7 +79,5 @@ async fn needed_bytes(uploads: &Uploads, state: &State) -> BTreeMap<String, u64>
 }
 
 fn find_spare(state: &State) -> BTreeSet<Key> {
-    blocking::slow(|| {
-        spare_trees(state, &template_folders(state), &TreePurpose::Folder).into_iter().collect()
-    })
+    blocking::slow(|| spare_trees(state, &TreePurpose::Folder).into_iter().collect())
 }

@@ -12,9 +12,19 @@ use super::contents::Contents;
 /// All jobs of a sweep can share one working folder.
 const OWNERS_MAX: usize = 20;
 
-/// Describes a tree. `templates` has the working folder and the owner of each template.
-pub fn item(state: &State, key: &Key, tree: &Tree, templates: &BTreeSet<(Key, Key)>) -> StoreItem {
+/// Describes a tree. `templates` has the working folder and the owner of each template, and `returned` each folder that a
+/// pipeline has returned, with its run.
+pub fn item(
+    state: &State,
+    key: &Key,
+    tree: &Tree,
+    templates: &BTreeSet<(Key, Key)>,
+    returned: &BTreeSet<(Key, Key)>,
+) -> StoreItem {
     let mut contents = Contents::of(state, key, tree);
+    for (_, run) in returned.iter().filter(|(folder, _)| folder == key) {
+        contents.owners.insert(Contents::name_of(run));
+    }
     let mut is_in_template = false;
     for (_, owner) in templates.iter().filter(|(folder, _)| folder == key) {
         contents.owners.insert(Contents::name_of(owner));

@@ -23,7 +23,7 @@ use crate::api::http::refusal;
 use crate::api::http::respond::{self, Answered};
 use crate::api::storage::caller::{Caller, StoreCall};
 use crate::blocking;
-use crate::store::{status_of, template_users, unreadable_trees};
+use crate::store::{returned_folders, status_of, template_users, unreadable_trees};
 
 const ITEMS_DEFAULT: u64 = 1_000;
 const ITEMS_MAX: u64 = 100_000;
@@ -62,12 +62,13 @@ pub async fn list(call: &Call, namespace: &str) -> Answered {
             Reverse((unreadable.contains(key), measured.own_bytes[*key], tree.bytes))
         });
         let templates = template_users(state, Some(namespace));
+        let returned = returned_folders(state, Some(namespace));
         let describe = |(key, tree): &(&Key, &Tree)| StoreItem {
             id: id_of(key),
             // Tiny packs count as whole blocks, which would look like an error here.
             own_bytes: measured.own_bytes[*key].min(tree.bytes),
             unreadable: unreadable.contains(key),
-            ..item(state, key, tree, &templates)
+            ..item(state, key, tree, &templates, &returned)
         };
         chosen.iter().take(limit).map(describe).collect()
     });
