@@ -89,10 +89,11 @@ pub(crate) fn encode_raft(message: &Message) -> Bytes {
     Bytes::from(out)
 }
 
-/// Decode a raft message without copying its entries.
-pub(crate) fn decode_raft(body: &Bytes) -> Result<Message, PeerError> {
+/// Decodes a raft message, and copies its entries. They stay in memory until the next snapshot, and a slice would keep the
+/// transport's whole buffer there.
+pub(crate) fn decode_raft(body: &[u8]) -> Result<Message, PeerError> {
     refuse_groups(body, Shape::Message)?;
-    Message::parse_from_carllerche_bytes(body).map_err(|_| PeerError::Undecodable("not a raft message"))
+    Message::parse_from_bytes(body).map_err(|_| PeerError::Undecodable("not a raft message"))
 }
 
 fn decode_chunk(mut frame: Bytes) -> Result<PeerMessage, PeerError> {
@@ -189,6 +190,16 @@ mod tests {
     }
 
     #[test]
+    fn a_decoded_entry_does_not_keep_its_frame() {
+        let mut sent = Message::default();
+        sent.mut_entries().push_default().data = Bytes::from_static(b"command");
+        let frame = encode_raft(&sent);
+        let received = decode_raft(&frame.slice(1..)).unwrap();
+        assert_eq!(received, sent);
+        assert!(frame.is_unique());
+    }
+
+    #[test]
     fn a_chunk_with_a_flipped_bit_is_refused() {
         let chunk =
             PeerMessage::Chunk { hash: ContentHash([1; 32]), offset: 0, bytes: Bytes::from_static(b"x") };
@@ -200,10 +211,10 @@ mod tests {
     /// Deep nesting of groups makes the protobuf decoder overflow its stack; it must never see them.
     #[test]
     fn nested_groups_are_refused_before_the_decoder() {
-        let deep = Bytes::from(vec![0x63; 1 << 20]);
+        let deep = vec![0x63; 1 << 20];
         assert!(decode_raft(&deep).is_err());
         let mut inside_an_entry = vec![0x3a, 0x80, 0x80, 0x40];
         inside_an_entry.extend(vec![0x63; 1 << 20]);
-        assert!(decode_raft(&inside_an_entry.into()).is_err());
+        assert!(decode_raft(&inside_an_entry).is_err());
     }
 }

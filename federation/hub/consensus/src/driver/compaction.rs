@@ -7,6 +7,10 @@ use crate::log_store::LogStore;
 use crate::snapshot::{SnapshotMeta, SnapshotStore};
 use crate::state_machine::StateMachine;
 
+/// The memory that an entry takes beside its command: the raft library's record, and the header of the shared bytes.
+/// Many commands are hardly larger.
+const ENTRY_BYTES: usize = 160;
+
 /// Counts the entries and bytes applied since the last snapshot.
 pub(super) struct Compaction {
     policy: CompactionPolicy,
@@ -22,7 +26,7 @@ impl Compaction {
 
     pub(super) fn applied(&mut self, bytes: usize) {
         self.entries += 1;
-        self.bytes += bytes as u64;
+        self.bytes += (ENTRY_BYTES + bytes) as u64;
     }
 
     pub(super) fn installed(&mut self) {
@@ -96,9 +100,9 @@ mod tests {
     fn the_log_between_snapshots_grows_with_the_state() {
         for (state_mib, log_mib) in [(0, 1), (1, 4), (5, 20), (20, 32), (400, 400)] {
             let mut compaction = Compaction::new(&CompactionPolicy::default());
-            compaction.applied((log_mib << 20) - 1);
+            compaction.applied((log_mib << 20) - ENTRY_BYTES - 1);
             assert!(!compaction.due(state_mib << 20), "a state of {state_mib} MiB");
-            compaction.applied(1);
+            compaction.applied(0);
             assert!(compaction.due(state_mib << 20), "a state of {state_mib} MiB");
         }
     }
