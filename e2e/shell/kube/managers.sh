@@ -30,10 +30,20 @@ job() {
 # ran COUNT NAME: so many pods of this name have started.
 ran() { prints "^$1\$" grep -c started "runs/$2"; }
 
+# is_shown_running NAME: waits until vision's cluster shows the Job's pod.
+# Kueue 0.17.0 drops a status that arrives before it has resumed its own Job. A change of the Workload makes it look again.
+is_shown_running() {
+    local uid
+    own wait --timeout 2m --for 'jsonpath={.spec.suspend}=false' "job/$1"
+    uid=$(own get "job/$1" -o 'jsonpath={.metadata.uid}')
+    own annotate workloads --selector "kueue.x-k8s.io/job-uid=$uid" --overwrite looked-at="$(date +%s)"
+    own wait --timeout 2m --for 'jsonpath={.status.active}=1' "job/$1"
+}
+
 # start NAME GPUS [CLASS]: submits a Job in vision's cluster, and waits until that shows it running.
 start() {
     job "$@" | own create -f -
-    own wait --timeout 2m --for 'jsonpath={.status.active}=1' "job/$1"
+    is_shown_running "$1"
     eventually ran 1 "$1"
 }
 
@@ -97,7 +107,7 @@ refuses 'delete it in that cluster' muster cancel -n vision first
 
 echo '== A deletion and a suspension reach the hub'
 own delete job/first
-own wait --timeout 2m --for 'jsonpath={.status.active}=1' job/second
+is_shown_running second
 eventually ran 1 second
 refuses NotFound hub get job/first
 workload=$(own get workloads -o name | grep second)
