@@ -27,6 +27,7 @@ mod tools;
 mod upgrade;
 mod workspace;
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -92,13 +93,23 @@ enum Command {
 fn main() -> ExitCode {
     // SAFETY: No other thread exists yet, so none reads the environment.
     unsafe { std::env::set_var("PATH", tools::search_path()) };
-    match run(Command::parse()) {
+    let words: Vec<OsString> = std::env::args_os().collect();
+    match run(parse(&words)) {
         Ok(code) => code,
         Err(error) => {
             eprintln!("error: {error:#}");
             ExitCode::FAILURE
         }
     }
+}
+
+fn parse(words: &[OsString]) -> Command {
+    let mut command = Command::parse_from(words);
+    // clap drops a `--` that comes before all other arguments, and `kube` needs it to find the command to run.
+    if let Command::Kube(given) = &mut command {
+        given.arguments = words[2..].to_vec();
+    }
+    command
 }
 
 fn run(command: Command) -> anyhow::Result<ExitCode> {
@@ -122,6 +133,21 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Bench(arguments) => program::run(&workspace, "bench", &arguments),
         Command::Openapi { swagger, out } => {
             openapi::run(&swagger, &workspace.root().join(out)).map(|()| ExitCode::SUCCESS)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn kube_gets_its_arguments_as_they_were_typed() {
+        for typed in ["-- bash", "--clusters 1 -- cargo test -- --nocapture", "--help", ""] {
+            let words: Vec<_> =
+                format!("xtask kube {typed}").split_whitespace().map(OsString::from).collect();
+            let Command::Kube(given) = parse(&words) else { panic!("{typed:?} gave another command") };
+            assert_eq!(given.arguments, Vec::from_iter(typed.split_whitespace()));
         }
     }
 }

@@ -26,7 +26,7 @@ pub const KEEP_MEMORY: (&str, &str) = ("MIMALLOC_PURGE_DELAY", "-1");
 pub struct Arguments {
     /// Arguments of the program
     #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "ARGS")]
-    arguments: Vec<OsString>,
+    pub arguments: Vec<OsString>,
 }
 
 #[derive(Deserialize)]
