@@ -6,6 +6,8 @@ TRAINERS=${TRAINERS:-$(echo {hf_trainer,lightning_fit,distributed,accelerate_fsd
 
 cp "$CHECKOUT"/e2e/shell/daily/trainers/*.py examples/checkpoints
 VARIABLES=(JAX_PLATFORMS=cpu HF_HUB_OFFLINE=1 DS_ACCELERATOR=cpu ACCELERATE_USE_CPU=1)
+# OpenBLAS's settings change the weights' last bits. The oracle inherits them from this machine, and a Pod does not.
+for variable in "${!OPENBLAS_@}"; do VARIABLES+=("$variable=${!variable}"); done
 STOPS=${STOPS:-3}
 FLAGS=("${FLAGS[@]/#3s/10s}")
 for variable in "${VARIABLES[@]}"; do FLAGS+=(-e "$variable"); done
