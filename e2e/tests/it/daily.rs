@@ -273,6 +273,12 @@ async fn mutants_that_break_a_copy_are_caught() {
 
 #[cfg(debug_assertions)]
 #[tokio::test]
+async fn a_mutant_that_repeats_a_log_is_caught() {
+    catches("replica_logs", &[("every_restart_opens_a_log", "lacks ^3$")]).await;
+}
+
+#[cfg(debug_assertions)]
+#[tokio::test]
 async fn mutants_that_lose_results_are_caught() {
     let bugs = [
         ("dropped_files_are_read", "lacks has dropped"),
