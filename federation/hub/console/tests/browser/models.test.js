@@ -58,7 +58,13 @@ test('a version is promoted after a preview, unless its alias has moved meanwhil
   const { admin } = site.hub;
   const tab = await site.logIn(t);
   await tab.visit('#/models/default/iris?version=1');
+  await tab.button('Promote version 1…').waitFor();
+  let release;
+  const released = new Promise((resolve) => (release = resolve));
+  await tab.page.route(/actions\?/, (route) => released.then(() => route.continue()));
   await tab.button('Promote version 1…').click();
+  assert.ok(await tab.dialog.getByLabel('Alias').isDisabled(), 'the field waits for the alias of the preview');
+  release();
   await tab.dialog.getByLabel('Alias').fill('staging');
   await shows(tab.dialog, 'The new alias iris@staging');
   await admin.muster('model promote iris 2 --alias staging');

@@ -102,9 +102,11 @@ function Confirm({ object, name, onClose }) {
   }
   const verb = preview.data?.offers.length === 1 ? preview.data.offers[0].title : words(name);
   const title = `${verb}: ${object.name}`;
+  // The first preview fills in an alias, which would mix with what the user begins to type.
+  const awaitsAlias = alias === undefined && !preview.data && !preview.failure;
   return html`<${Dialog} label=${title} onClose=${onClose}>
     <header><h2>${title}</h2></header>
-    ${name === 'promote' && aliasField(alias ?? offer?.choice ?? '', setAlias)}
+    ${name === 'promote' && aliasField(alias ?? offer?.choice ?? '', awaitsAlias, setAlias)}
     ${loaded(preview, ({ offers, plans }) => html`
       <div class="body">
         ${offers.length > 1 && choices(offers, index, setIndex)}
@@ -122,9 +124,9 @@ function Confirm({ object, name, onClose }) {
   <//>`;
 }
 
-/** @type {(alias: string, change: (alias: string) => void) => import('../lib/html.js').Content} */
-function aliasField(alias, change) {
-  return html`<div class="body"><label class="field">Alias<input value=${alias} maxlength="63" spellcheck=${false}
+/** @type {(alias: string, isDisabled: boolean, change: (alias: string) => void) => import('../lib/html.js').Content} */
+function aliasField(alias, isDisabled, change) {
+  return html`<div class="body"><label class="field">Alias<input value=${alias} maxlength="63" spellcheck=${false} disabled=${isDisabled}
     onInput=${(/** @type {import('./filters.js').FieldEvent} */ event) => change(event.currentTarget.value)} /></label></div>`;
 }
 
