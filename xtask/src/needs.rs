@@ -56,7 +56,7 @@ pub static NEEDS: &[Need] = &[
     need("network tools", "has /usr/sbin/ip /usr/sbin/iptables", &[SANDBOXES, CLUSTERS]).apt("iproute2 iptables"),
     need("mkfs.ext4", "has /sbin/mkfs.ext4", &[&["e2e power_loss::"]]).apt("e2fsprogs"),
     need("Perl", "has /usr/bin/perl", &[&[PROTECTIONS, "mutants"]]).apt("perl-base"),
-    need("a registry and sshd", "has docker-registry htpasswd zstd /usr/sbin/sshd", &[&[IMAGES, "training", "features", "slurm", "python"]])
+    need("a registry and sshd", "has docker-registry htpasswd zstd /usr/sbin/sshd", &[&[IMAGES, "trainers-2", "features", "slurm", "python"]])
         .apt("docker-registry apache2-utils zstd openssh-server"),
     need("packaging tools", "has dpkg-shlibdeps systemd-analyze", &[&["e2e package::", "outages", "wheel"]]).apt("dpkg-dev systemd"),
     // The probes of Ray's Pods use wget.
@@ -88,6 +88,8 @@ const CLUSTERS: &[&str] = &[
     "kube-2",
     "manual",
     "training",
+    "trainers-1",
+    "trainers-2",
     "workbench",
     "production",
     "managers",
@@ -162,6 +164,8 @@ const CONDA_ONLY: &[&str] = &[
     "kube-2 kube::travel::",
     "add-ons",
     "training",
+    "trainers-1",
+    "trainers-2",
     "models",
     "slurm",
     "workbench",

@@ -36,12 +36,14 @@ pub const PREPARATIONS: [&str; 4] = [BUILD, "tools", "kubernetes", "add-ons"];
 /// The stages of `--quick`.
 pub const QUICK: [&str; 3] = ["tidy", BUILD, "unit"];
 /// The stages that only `--full` runs. Suites with large outside programs belong here.
-pub const FULL_ONLY: [&str; 19] = [
+pub const FULL_ONLY: [&str; 21] = [
     "add-ons",
     "kube-1",
     "kube-2",
     "manual",
     "training",
+    "trainers-1",
+    "trainers-2",
     "models",
     "slurm",
     "outages",
@@ -60,7 +62,7 @@ pub const FULL_ONLY: [&str; 19] = [
 
 /// Each stage with those that it follows, its niceness, its budget and its command.
 #[rustfmt::skip]
-pub static STAGES: [Stage; 36] = [
+pub static STAGES: [Stage; 38] = [
     stage("tidy",       &[],                      0,  2, "xtask tidy"),
     stage(BUILD,        &[],                      0, 18, "xtask build"),
     stage("tools",      &[],                      5, 20, TOOLS),
@@ -72,8 +74,10 @@ pub static STAGES: [Stage; 36] = [
     stage("kube-1",     &["cluster", "add-ons"],  0, 14, "kube -- nextest --profile kube-1"),
     stage("kube-2",     &["e2e", "add-ons"],      0, 16, "kube -- nextest --profile kube-2"),
     stage("manual",     &["kube-2"],              0,  4, "kube -- nextest --profile manual"),
-    stage("training",   &["manual"],              0, 75, "kube --no-add-ons --clusters 1 -- nextest --profile training"),
-    stage("models",     &["training"],            0, 10, "nextest --profile models"),
+    stage("training",   &["manual"],              0, 60, "kube --no-add-ons --clusters 1 -- nextest --profile training"),
+    stage("trainers-1", &["training"],            0, 40, "kube --no-add-ons --clusters 1 -- nextest --profile trainers-1"),
+    stage("trainers-2", &["trainers-1"],          0, 50, "kube --no-add-ons --clusters 1 -- nextest --profile trainers-2"),
+    stage("models",     &["trainers-2"],          0, 10, "nextest --profile models"),
     stage("slurm",      &["models"],              0, 15, "nextest --profile slurm"),
     stage("outages",    &["slurm"],               0,  6, "nextest --profile outages"),
     stage("python",     &["outages", "tools"],    0, 20, "nextest --profile python"),
