@@ -14,8 +14,13 @@ for variable in "${VARIABLES[@]}"; do FLAGS+=(-e "$variable"); done
 
 # digest FOLDER: lists the files below `out`, and the hashes of the final and of the best weights.
 # Orbax gives the files in `d` random names.
+#
+# Lightning's files of the first epoch may stay. A job's first checkpoint can date from before the first last.ckpt,
+# because nothing shows yet that the program writes one. Lightning then starts anew and ignores the files that it finds,
+# as it does in one folder after a crash at that moment.
 digest() {
-    (cd "$1/out" && find . -type f ! -path '*/d/*' | LC_ALL=C sort && sha256sum final/*.safetensors)
+    local varying=(-path '*/d/*' -o -name 'epoch=0-step=*.ckpt' -o -name 'recent-epoch=0.ckpt')
+    (cd "$1/out" && find . -type f ! \( "${varying[@]}" \) | LC_ALL=C sort && sha256sum final/*.safetensors)
 }
 
 # oracle FOLDER PROGRAM RANKS IS_GANG: runs all ranks on this machine, in one folder.
