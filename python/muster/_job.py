@@ -7,7 +7,7 @@ import os
 import time
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any, Unpack
 
 from muster._answers import Index, Plan, Status, read_plan, read_status
 from muster._command import Outage, Reply, call, call_once, call_patiently, log
@@ -20,9 +20,6 @@ from muster._errors import (
     UsageError,
 )
 from muster._options import HubOptions, RunOptions, StrPath, flags, hub_options, word
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 _SUBMISSION_LABEL = "python.muster.sh/submission"
 # A program that waits has work in progress, so it outlasts an upgrade or a restore of the hub.

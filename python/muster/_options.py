@@ -7,12 +7,12 @@ import math
 import os
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import Literal, TypedDict, Union, cast
+from typing import Literal, TypedDict, cast
 
 from muster._errors import UsageError
 
-StrPath = Union[str, os.PathLike[str]]
-Duration = Union[str, float, timedelta]
+StrPath = str | os.PathLike[str]
+Duration = str | float | timedelta
 """A text such as "90m", or seconds."""
 
 

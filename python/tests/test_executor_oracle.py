@@ -2,6 +2,7 @@
 
 import asyncio
 import functools
+import itertools
 import multiprocessing
 import os
 import sys
@@ -158,6 +159,18 @@ def test_asyncio_awaits_a_call_and_a_callback_submits_another(new_pool, eventual
         pool.submit(abs, -3).add_done_callback(lambda done: chained.append(pool.submit(pow, done.result(), 2)))
         assert asyncio.run(compute(pool)) == 32
         assert eventually(lambda: chained)[0].result() == 9
+
+
+def test_a_buffered_map_reads_an_endless_input_only_a_little_ahead(new_pool):
+    numbers = itertools.count()
+    with new_pool(2) as pool:
+        results = pool.map(abs, numbers, chunksize=2, buffersize=2)
+        assert list(itertools.islice(results, 6)) == [0, 1, 2, 3, 4, 5]
+        results.close()
+        assert next(numbers) <= 6 + 2 * 2
+        assert list(pool.map(abs, [-1, -2, -3], buffersize=2)) == [1, 2, 3]
+        with pytest.raises(ValueError, match="buffersize"):
+            pool.map(abs, [1], buffersize=0)
 
 
 def test_wrong_arguments_are_refused_at_once(new_pool):

@@ -2,7 +2,7 @@
 
 import json
 import re
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import muster
@@ -29,7 +29,7 @@ def test_python_values_reach_the_manifest():
         "sweep": {"optim.lr": [0.1, 1e-05], "seed": range(3), "depth": "2,4"},
         "time": timedelta(hours=1),
         "grace": 1.5,
-        "deadline": datetime(2200, 1, 1, tzinfo=timezone.utc),
+        "deadline": datetime(2200, 1, 1, tzinfo=UTC),
         "spot": False,
         "gpus": 0,
         "no_cache": True,

@@ -13,7 +13,7 @@ use crate::workspace::Workspace;
 
 const EXEMPT: &str = include_str!("scripts/exempt.txt");
 /// The package supports the oldest Python that `pyproject.toml` names.
-const OLDEST_PYTHON: &str = "per-file-target-version = {'python/**' = 'py39'}";
+const OLDEST_PYTHON: &str = "per-file-target-version = {'python/**' = 'py311'}";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Language {

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import concurrent.futures
+import itertools
 import operator
 import os
 import re
@@ -12,7 +13,7 @@ import weakref
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, ParamSpec, TypeVar, Unpack
 
 from muster._command import log
 from muster._executor.code import Sender, dumps
@@ -22,11 +23,7 @@ from muster._executor.task import Task
 from muster._job import Job
 from muster._options import PodOptions, RunOptions, StrPath, flags, hub_options, word
 
-if TYPE_CHECKING:
-    from typing_extensions import ParamSpec, Unpack
-
-    P = ParamSpec("P")
-
+P = ParamSpec("P")
 T = TypeVar("T")
 _Call = tuple[tuple[Any, ...], dict[str, Any]]
 
@@ -81,25 +78,35 @@ class Executor(concurrent.futures.Executor):
         *iterables: Iterable[Any],
         timeout: float | None = None,
         chunksize: int | None = None,
+        buffersize: int | None = None,
     ) -> Iterator[T]:
         """Run the function on all items as an Indexed Job, and yield the results in order.
 
         Each pod takes `chunksize` items. By default, `max_workers` pods share them evenly, or else each has its own pod.
+        With `buffersize`, items are read as results are taken, that many chunks ahead; a chunk then has one item by default.
         The remaining pods are stopped when the iterator raises an exception or is closed.
         """
         if chunksize is not None and chunksize < 1:
             raise ValueError("chunksize must be at least 1")
+        if buffersize is not None and operator.index(buffersize) < 1:
+            raise ValueError("buffersize must be at least 1")
         deadline = None if timeout is None else time.monotonic() + timeout
-        calls: list[_Call] = [(args, {}) for args in zip(*iterables)]
-        parts = chunks(len(calls), chunksize=chunksize, max_workers=self._max_workers)
+        calls: Iterator[_Call] = ((args, {}) for args in zip(*iterables))
         group = _Map()
-        if not parts:
-            return group.in_order(deque(), deadline)
-        tasks = self._tasks(fn, [calls[part] for part in parts], group)
-        self._dispatcher.add(tasks)
-        for task in tasks:
-            task.add_done_callback(group.warn_if_unread)
-        return group.in_order(deque(tasks), deadline)
+        tasks: deque[Task] = deque()
+        if buffersize is None:
+            every = list(calls)
+            parts = chunks(len(every), chunksize=chunksize, max_workers=self._max_workers)
+            tasks.extend(self._start(fn, [every[part] for part in parts], group))
+            return group.in_order(tasks, deadline, refill=None)
+
+        unread = iter(lambda: list(itertools.islice(calls, chunksize or 1)), [])
+
+        def start_next(count: int = 1) -> None:
+            tasks.extend(self._start(fn, list(itertools.islice(unread, count)), group))
+
+        start_next(buffersize)
+        return group.in_order(tasks, deadline, refill=start_next)
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         """Take no more calls. `cancel_futures` cancels those that have no pod yet, and `wait` waits for the others."""
@@ -118,21 +125,31 @@ class Executor(concurrent.futures.Executor):
         else:
             self.shutdown()
 
-    def _tasks(self, fn: object, parts: list[list[_Call]], group: object) -> list[Task]:
+    def _start(self, fn: object, parts: list[list[_Call]], group: _Map) -> list[Task]:
+        """Queue the next chunks of a `map`."""
+        if not parts:
+            return []
+        tasks = self._tasks(fn, parts, group, first_item=group.items)
+        self._dispatcher.add(tasks)
+        group.items += sum(map(len, parts))
+        for task in tasks:
+            task.add_done_callback(group.warn_if_unread)
+        return tasks
+
+    def _tasks(self, fn: object, parts: list[list[_Call]], group: object, first_item: int = 0) -> list[Task]:
         """Pickle the calls of each pod. As in a process pool, a failure to do so becomes the future's exception."""
         tasks = []
-        items = 0
+        items = first_item
         try:
             function = self._pickle_function(fn)
             for calls in parts:
                 tasks.append(Task(function, dumps(calls), group, first_item=items))
                 items += len(calls)
         except Exception as error:  # noqa: BLE001
-            if sys.version_info >= (3, 11):
-                error.add_note(
-                    "muster.Executor pickles the function, the globals that it uses, and its arguments; "
-                    "create locks, files and connections inside the function or the initializer"
-                )
+            error.add_note(
+                "muster.Executor pickles the function, the globals that it uses, and its arguments; "
+                "create locks, files and connections inside the function or the initializer"
+            )
             failed = Task(b"", b"", group)
             failed.settle([], error)
             # No pod starts for a `map` that is known to fail.
@@ -153,6 +170,7 @@ class _Map:
     """One call of `map`."""
 
     def __init__(self) -> None:
+        self.items = 0
         self._needs_warning = True
 
     def warn_if_unread(self, task: concurrent.futures.Future[Any]) -> None:
@@ -161,14 +179,16 @@ class _Map:
             self._needs_warning = False
             log.warning("muster: map has failed, and may have skipped items: %r", task.exception())
 
-    def in_order(self, tasks: deque[Task], deadline: float | None) -> Iterator[Any]:
-        """Yield the results, and keep none that was read."""
+    def in_order(self, tasks: deque[Task], deadline: float | None, refill: Callable[[], None] | None) -> Iterator[Any]:
+        """Yield the results, and keep none that was read. `refill` adds to `tasks` after each chunk."""
         self._needs_warning = False
         try:
             while tasks:
                 timeout = None if deadline is None else deadline - time.monotonic()
                 if tasks[0].exception(timeout) is not None:
                     yield from tasks[0].values_before_error
+                elif refill is not None:
+                    refill()
                 yield from tasks.popleft().result()
         finally:
             # Nobody can read these results any more, and their pods cost money.
