@@ -5,7 +5,7 @@
 # A hub that runs burst pools needs the larger image, with Terraform, a shell and the clouds' CLIs:
 #
 #   docker build --target pools -t registry.example/muster:0.3.0-pools .
-FROM rust:1.95-trixie AS build
+FROM rust:1.100-trixie AS build
 WORKDIR /muster
 COPY . .
 # For `muster --version`: --build-arg MUSTER_COMMIT=$(git rev-parse --short=8 HEAD)

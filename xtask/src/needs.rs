@@ -25,7 +25,7 @@ pub const MICROMAMBA: &str = "micromamba";
 /// The advice for all that only conda-forge has.
 pub const INSTALL_MICROMAMBA: &str = "put micromamba on PATH (https://mamba.readthedocs.io)";
 
-/// Each need with its probe, its users and its sources. Debian 12's Go and Node.js are too old.
+/// Each need with its probe, its users and its sources. Debian 12's Go, Python and Node.js are too old.
 #[rustfmt::skip]
 pub static NEEDS: &[Need] = &[
     need(ROOT, "[ $(id -u) = 0 ] && unshare --net --pid --fork --mount-proc true", &[CLUSTERS, SANDBOXES, MOUNTS, &[PROTECTIONS]])
@@ -33,12 +33,14 @@ pub static NEEDS: &[Need] = &[
     need(MICROMAMBA, "has micromamba", &[CONDA_ONLY]).advice(INSTALL_MICROMAMBA),
     need("git", "has git", &[&["tidy", "plant", "check", "scripts", "console", "unit tests::git::", "unit verbs::jobs::git::"], SESSIONS])
         .conda("git=2 git").apt("git"),
-    need("Go 1.26", "go -C e2e/kube/hey list -m", &[INSTALLERS, SESSIONS, CLUSTERS])
-        .conda("go-nocgo=1.26 go"),
-    need("Python", "python3 -c 'import ensurepip'", &[&["scripts"], INSTALLERS, SESSIONS, CLUSTERS])
-        .conda("python=3.11 python3").apt("python3 python3-venv"),
-    need("Node.js 20", "has npm && [ $(node -p 'process.versions.node.split(`.`)[0]') -ge 20 ]", &[&["console", "e2e security::oidc::"], BROWSER])
-        .conda("nodejs=22 node npm"),
+    // An older Go downloads the version that `go.mod` names, unless `GOTOOLCHAIN` forbids it.
+    need("Go 1.27", "go -C e2e/kube/hey list -m", &[INSTALLERS, SESSIONS, CLUSTERS])
+        .conda("go-nocgo=1 go"),
+    // The version is that of `.python-version`, because Ray has no build for 3.15 yet.
+    need("Python 3.14", "has python3 && python3.14 -c 'import ensurepip'", &[&["scripts"], INSTALLERS, SESSIONS, CLUSTERS])
+        .conda("python=3.14 python3 python3.14"),
+    need("Node.js 26", "has npm && [ $(node -p 'process.versions.node.split(`.`)[0]') -ge 26 ]", &[&["console", "e2e security::oidc::"], BROWSER])
+        .conda("nodejs=26 node npm"),
     need("Terraform", r#"has "${MUSTER_TERRAFORM:-terraform}""#, &[&["e2e burst::", "e2e answers::burst::", MANUAL, "managers", "boot"]])
         .conda("terraform=1 terraform"),
     need("curl", "has curl", &[SESSIONS, CLUSTERS]).conda("curl=8 curl").apt("curl"),

@@ -28,9 +28,9 @@ enum Fallback {
 /// Runs each test in its own process, with time limits.
 pub const NEXTEST: Tool = Tool { name: "cargo-nextest", version: "0.9.132", fallback: Fallback::Cargo };
 /// The linter for Python.
-pub const RUFF: Tool = Tool { name: "ruff", version: "0.16.9", fallback: Fallback::Pip };
+pub const RUFF: Tool = Tool { name: "ruff", version: "0.17.9", fallback: Fallback::Pip };
 /// The type checker for Python.
-pub const MYPY: Tool = Tool { name: "mypy", version: "2.3.0", fallback: Fallback::Pip };
+pub const MYPY: Tool = Tool { name: "mypy", version: "2.5.0", fallback: Fallback::Pip };
 /// The linter for shell scripts.
 pub const SHELLCHECK: Tool = Tool { name: "shellcheck", version: "0.11.0", fallback: Fallback::System };
 /// Builds the wheel.

@@ -2,7 +2,7 @@
 // ../kueue/go.mod, so that they are compiled once.
 module muster.sh/e2e/kube/add-ons
 
-go 1.26
+go 1.27.0
 
 tool (
 	github.com/kubeflow/trainer/v2/cmd/trainer-controller-manager

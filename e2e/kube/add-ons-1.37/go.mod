@@ -1,7 +1,7 @@
 // Programs on client-go 0.37. They share one module, so that their libraries are compiled once.
 module muster.sh/e2e/kube/add-ons
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	github.com/ray-project/kuberay/ray-operator

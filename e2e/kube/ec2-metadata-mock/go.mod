@@ -1,6 +1,6 @@
 module muster.sh/e2e/kube/ec2-metadata-mock
 
-go 1.26
+go 1.27.0
 
 tool github.com/aws/amazon-ec2-metadata-mock/cmd
 

@@ -1,6 +1,6 @@
 module muster.sh/e2e/kube/helm
 
-go 1.26
+go 1.27.0
 
 tool helm.sh/helm/v3/cmd/helm
 

@@ -1,6 +1,6 @@
 module muster.sh/e2e/kube/hey
 
-go 1.26
+go 1.27.0
 
 require (
 	github.com/rakyll/hey v0.1.5 // indirect

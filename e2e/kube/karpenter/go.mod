@@ -1,6 +1,6 @@
 module muster.sh/e2e/kube/karpenter
 
-go 1.26
+go 1.27.0
 
 tool sigs.k8s.io/karpenter/kwok
 

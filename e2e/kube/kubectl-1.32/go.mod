@@ -1,6 +1,6 @@
 module muster.sh/e2e/kube/kubectl-1.32
 
-go 1.26
+go 1.27.0
 
 require (
 	github.com/Azure/go-ansiterm v0.0.0-20230124172434-306776ec8161 // indirect

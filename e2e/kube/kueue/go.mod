@@ -1,6 +1,6 @@
 module muster.sh/e2e/kube/kueue
 
-go 1.26
+go 1.27.0
 
 tool (
 	sigs.k8s.io/kueue/cmd/kueue

@@ -19,6 +19,7 @@ use muster_kubeapi::validate::{FieldValidation, decode, identity, names};
 use muster_model::{Key, Uid};
 use rcgen::{CertificateParams, KeyPair};
 use rustls::ServerConfig;
+use rustls::crypto::aws_lc_rs;
 use rustls_pki_types::{PrivateKeyDer, pem::PemObject};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -94,7 +95,8 @@ fn identity_of_localhost() -> anyhow::Result<(ServerConfig, String)> {
     let key = KeyPair::generate()?;
     let certificate = CertificateParams::new(vec!["127.0.0.1".to_owned()])?.self_signed(&key)?;
     let secret = PrivateKeyDer::from_pem_slice(key.serialize_pem().as_bytes())?;
-    let mut config = ServerConfig::builder()
+    let mut config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
+        .with_safe_default_protocol_versions()?
         .with_no_client_auth()
         .with_single_cert(vec![certificate.der().clone()], secret)?;
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];

@@ -99,7 +99,8 @@ fn chain(context: &Context) -> anyhow::Result<Vec<Sample>> {
     context.wait(run_to_end(&Federation::start(&Options::default()), &run))?;
     let moments: Option<Vec<Moment>> = std::fs::read_to_string(times)?.lines().map(Moment::parse).collect();
     let moments = moments.context("a step wrote no time")?;
-    let gaps = Vec::from_iter(moments[1..].chunks_exact(2).map(|pair| pair[1].ms_since(pair[0])));
+    let (handovers, _last_end) = moments[1..].as_chunks::<2>();
+    let gaps = Vec::from_iter(handovers.iter().map(|[end, start]| start.ms_since(*end)));
     Ok(vec![
         Sample::new(Role::Muster, CHAIN, HANDOVER, "ms", percentile(&gaps, 0.5)),
         Sample::new(Role::Muster, CHAIN, "end to next start, p95", "ms", percentile(&gaps, 0.95)),

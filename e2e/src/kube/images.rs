@@ -102,14 +102,14 @@ fn layer() -> io::Result<Vec<u8>> {
 
 /// Builds an image archive in the format of `docker save`.
 fn image(tag: &str, layer: &[u8], config: &Value) -> Vec<u8> {
-    let diff = format!("sha256:{:x}", Sha256::digest(layer));
+    let diff = format!("sha256:{}", hex::encode(Sha256::digest(layer)));
     let architecture = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
     let config = json!({
         "architecture": architecture, "os": "linux", "config": config,
         "rootfs": {"type": "layers", "diff_ids": [diff]},
     });
     let config = config.to_string();
-    let name = format!("{:x}.json", Sha256::digest(&config));
+    let name = format!("{}.json", hex::encode(Sha256::digest(&config)));
     let manifest = json!([{"Config": name, "RepoTags": [tag], "Layers": ["layer.tar"]}]).to_string();
     let mut archive = Archive::default();
     archive.entry(&name, b'0', "", config.as_bytes());

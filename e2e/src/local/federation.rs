@@ -67,13 +67,14 @@ pub struct Federation {
     pub ready: Value,
 }
 
-/// The executable under test: `MUSTER_EXE`, or `muster` beside this test's own.
+/// The executable under test: `MUSTER_EXE`, or the `muster` of this test's build.
 pub fn muster_exe() -> PathBuf {
     if let Some(exe) = std::env::var_os("MUSTER_EXE") {
         return exe.into();
     }
     let own = std::env::current_exe().expect("a test has a path");
-    let folders = own.ancestors().skip(1).take(3);
+    // Cargo puts a test into `build/PACKAGE/HASH/out`, below the folder of the programs.
+    let folders = own.ancestors().skip(1).take(5);
     let found = folders.map(|folder| folder.join("muster")).find(|exe| exe.is_file());
     found.expect("no `muster` beside the tests: run `cargo build --bin muster` first, or set MUSTER_EXE")
 }

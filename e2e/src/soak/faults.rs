@@ -84,7 +84,7 @@ fn damage_packs(site: &Site, round: usize) -> anyhow::Result<()> {
 }
 
 fn is_intact(pack: &Path) -> bool {
-    fs::read(pack).is_ok_and(|bytes| pack.ends_with(format!("{:x}", Sha256::digest(bytes))))
+    fs::read(pack).is_ok_and(|bytes| pack.ends_with(hex::encode(Sha256::digest(bytes))))
 }
 
 /// Fills the quota again and again with datasets, and removes them.

@@ -13,7 +13,7 @@ pub enum Missing {
     NotInFolder(PathBuf),
     /// The program must be built, but Go is not installed.
     #[error(
-        "{0} is built from its Go module, and `go` is not on PATH; install Go 1.26 or newer, or set MUSTER_KUBE_TOOLS to a folder that has it"
+        "{0} is built from its Go module, and `go` is not on PATH; install Go 1.27 or newer, or set MUSTER_KUBE_TOOLS to a folder that has it"
     )]
     NoGo(&'static str),
     /// The browser is not installed.

@@ -56,7 +56,7 @@ async fn an_incomplete_backup_fails_and_the_complete_one_restores_a_new_folder()
     muster(folder, "backup hub.backup", 0);
     let complete = fs::read(folder.join("hub.backup")).unwrap();
 
-    let pack = format!("state/controllers/controller-1/store/default/{:x}", Sha256::digest("42"));
+    let pack = format!("state/controllers/controller-1/store/default/{}", hex::encode(Sha256::digest("42")));
     fs::write(folder.join(pack), "43").unwrap();
     assert_has(&muster(folder, "backup hub.backup", 1), LOST);
     assert!(fs::read(folder.join("hub.backup")).unwrap() == complete);

@@ -15,6 +15,7 @@ use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use muster_api::gateway::{ReplicaRoute, tunnel};
 use parking_lot::{Mutex, RwLock};
+use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::{RootCertStore, ServerConfig};
@@ -127,9 +128,12 @@ impl Tunnels {
         for authority in &authorities {
             roots.add(BASE64_STANDARD.decode(authority)?.into())?;
         }
-        let verifier = WebPkiClientVerifier::builder(Arc::new(roots)).build()?;
+        let provider = Arc::new(default_provider());
+        let verifier =
+            WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider)).build()?;
         let key = PrivatePkcs8KeyDer::from(self.own.signing_key.serialize_der());
-        let config = ServerConfig::builder_with_protocol_versions(&[&rustls::version::TLS13])
+        let config = ServerConfig::builder_with_provider(provider)
+            .with_protocol_versions(&[&rustls::version::TLS13])?
             .with_client_cert_verifier(Arc::clone(&verifier))
             .with_single_cert(vec![self.own.cert.der().clone()], key.into())?;
         Ok(Trust { authorities, verifier, acceptor: Arc::new(config).into(), checked: None })

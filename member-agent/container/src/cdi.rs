@@ -109,7 +109,8 @@ fn read(file: &Path) -> Result<Option<Spec>> {
     if !is_for_gpus(&text) {
         return Ok(None);
     }
-    let spec: Spec = serde_saphyr::from_str(&text)?;
+    let options = serde_saphyr::options! { coerce_quoted_scalars: true };
+    let spec: Spec = serde_saphyr::from_str_with_options(&text, options)?;
     let is_wanted = GPU_KINDS.iter().any(|(kind, _)| spec.kind == *kind);
     Ok(is_wanted.then(|| Spec { file: file.to_owned(), ..spec }))
 }

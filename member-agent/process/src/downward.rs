@@ -36,7 +36,7 @@ pub fn value(pod: &PodSpec, field: &Fields<'_>) -> Result<String, BackendError> 
 fn keyed(path: &str) -> Option<(&str, &str)> {
     let (map, key) = path.strip_prefix("metadata.")?.split_once("['")?;
     let is_map = map == "annotations" || map == "labels";
-    Some((map, key.strip_suffix("']")?)).filter(|_| is_map)
+    is_map.then_some((map, key.strip_suffix("']")?))
 }
 
 /// Returns the template's labels or annotations plus the completion index.

@@ -156,11 +156,12 @@ fn read_record(record: &File, places: &[(ChunkPlace, [u8; 32])]) -> io::Result<R
     let mut bytes = vec![0; record.metadata()?.len() as usize];
     record.read_exact_at(&mut bytes, 0)?;
     let mut recorded = Recorded { held: BTreeSet::new(), stored_bytes: 0, good: 0 };
-    for found in bytes.chunks_exact(ENTRY_BYTES) {
+    let (entries, _torn_end) = bytes.as_chunks::<ENTRY_BYTES>();
+    for found in entries {
         let number = u64::from_le_bytes(found[..8].try_into().expect("8 bytes"));
         let chunk = usize::try_from(number).ok().filter(|chunk| *chunk < places.len());
         let Some(chunk) = chunk else { break };
-        let is_torn = if mutant!(torn_progress_believed) { false } else { entry(chunk) != found };
+        let is_torn = if mutant!(torn_progress_believed) { false } else { entry(chunk) != *found };
         if is_torn {
             break;
         }

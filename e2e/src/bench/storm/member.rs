@@ -15,6 +15,7 @@ use muster_model::{
 use muster_proto::federation::pb::federation_client::FederationClient;
 use muster_proto::federation::{HubMessage, Identity, JoinRequest, MemberMessage, SESSION_OPEN_TIMEOUT, pb};
 use rustls::client::Resumption;
+use rustls::crypto::aws_lc_rs;
 use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::{PrivateKeyDer, ServerName};
 use tokio::net::TcpStream;
@@ -66,7 +67,8 @@ impl Member {
             ..ClusterSpec::new(Location::region("onprem", "berlin"))
         };
         let request = JoinRequest { token: token.token, name: name(number), csr_der, cluster };
-        let builder = ClientConfig::builder().with_root_certificates(roots);
+        let builder = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
+        let builder = builder.with_safe_default_protocol_versions()?.with_root_certificates(roots);
         let anonymous = connector(builder.clone().with_no_client_auth());
         let mut hub = dial(token.url.trim_start_matches("https://"), anonymous).await?;
         let identity = Identity::try_from(hub.join(pb::JoinRequest::from(request)).await?.into_inner())?;

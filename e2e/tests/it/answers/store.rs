@@ -48,7 +48,7 @@ async fn upload(recorder: &mut Recorder) {
 
     // The recorder sends JSON, so the pack is the text of a value.
     let pack = json!(1);
-    let digest = format!("sha256:{:x}", Sha256::digest(pack.to_string()));
+    let digest = format!("sha256:{}", hex::encode(Sha256::digest(pack.to_string())));
     put(recorder, UPLOAD, &json!({"bytes": 1 << 20})).await;
     recorder.post(&format!("{UPLOAD}/packs"), &json!({"packs": {&digest: 1}})).await;
     put(recorder, &format!("{UPLOAD}/packs/{digest}"), &pack).await;

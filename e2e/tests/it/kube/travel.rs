@@ -224,5 +224,5 @@ fn noise(seed: u64, bytes: usize) -> Vec<u8> {
 
 /// Returns what `sha256sum` prints for its input.
 fn hash_line(bytes: &[u8]) -> String {
-    format!("{:x}  -\n", Sha256::digest(bytes))
+    format!("{}  -\n", hex::encode(Sha256::digest(bytes)))
 }

@@ -100,7 +100,7 @@ async fn watches(kubectl: &Kubectl) {
     // Keep making changes until the watch shows one, which proves that it has started.
     let seen = async { table.line_with("MODIFIED").await };
     let stirred = async {
-        for i in 0.. {
+        for i in 0..u32::MAX {
             kubectl.ok(&format!("annotate job watched stir={i} --overwrite")).await;
         }
     };

@@ -75,11 +75,11 @@ fn choose(host: &str, proxy: &str, exceptions: &str) -> Option<Result<Proxy, Unu
     }
     let target = format!("https://{host}").parse().ok()?;
     let matcher = || Matcher::builder().https(proxy.trim());
-    let parsed = matcher().build().intercept(&target);
+    let parsed = matcher().build_lossy().intercept(&target);
     if parsed.is_none_or(|proxy| proxy.uri().scheme_str() != Some("http")) {
         return Some(Err(Unusable));
     }
-    matcher().no(exceptions).build().intercept(&target).map(Ok)
+    matcher().no(exceptions).build_lossy().intercept(&target).map(Ok)
 }
 
 #[cfg(test)]

@@ -186,7 +186,7 @@ fn reason(error: &KubeconfigError) -> String {
             )
         }
         // The library's text quotes the file, which holds keys.
-        KubeconfigError::Parse(error) => yaml_error(error),
+        KubeconfigError::Parse(error) => yaml_error(error.without_snippet()),
         other => other.to_string(),
     }
 }

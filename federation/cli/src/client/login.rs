@@ -12,7 +12,8 @@ use kube::client::{AuthError, ConfigExt};
 use kube::config::{ExecConfig, ExecInteractiveMode};
 use reqwest::Client;
 use rustls::client::{WantsClientCert, WebPkiServerVerifier};
-use rustls::{ClientConfig, ConfigBuilder, RootCertStore};
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
+use rustls::{ClientConfig, ConfigBuilder, RootCertStore, WantsVerifier};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use tokio::sync::Mutex;
@@ -142,7 +143,7 @@ impl Plugin {
         config.root_cert = Some(self.authorities.iter().map(|authority| authority.to_vec()).collect());
         config.auth_info.exec = Some(self.exec.clone());
         if let Some(header) = token(config.clone()).await.map_err(|error| self.failure(&error))? {
-            let tls = ClientConfig::builder().with_root_certificates(roots(&self.authorities)?);
+            let tls = tls_builder().with_root_certificates(roots(&self.authorities)?);
             return Login::new(tls.with_no_client_auth(), Some(header));
         }
         let tls = certificate(config).await.map_err(|error| self.failure(&error))?;
@@ -252,11 +253,20 @@ async fn certificate(config: kube::Config) -> Result<ClientConfig, BoxError> {
 fn trusting(target: &Target) -> Result<ConfigBuilder<ClientConfig, WantsClientCert>, Failure> {
     let roots = roots(&authorities(target)?)?;
     if !target.list.as_ref().is_some_and(AddressList::is_of_pod) {
-        return Ok(ClientConfig::builder().with_root_certificates(roots));
+        return Ok(tls_builder().with_root_certificates(roots));
     }
-    let usual = WebPkiServerVerifier::builder(Arc::new(roots)).build();
+    let usual = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider()).build();
     let usual = usual.map_err(|error| invalid(&format!("certificate authority: {error}")))?;
-    Ok(ClientConfig::builder().dangerous().with_custom_certificate_verifier(Arc::new(AnyReplica(usual))))
+    Ok(tls_builder().dangerous().with_custom_certificate_verifier(Arc::new(AnyReplica(usual))))
+}
+
+fn tls_builder() -> ConfigBuilder<ClientConfig, WantsVerifier> {
+    let builder = ClientConfig::builder_with_provider(provider());
+    builder.with_safe_default_protocol_versions().expect("the provider has TLS 1.2 and 1.3")
+}
+
+fn provider() -> Arc<CryptoProvider> {
+    Arc::new(aws_lc_rs::default_provider())
 }
 
 fn authorities(target: &Target) -> Result<Vec<CertificateDer<'static>>, Failure> {

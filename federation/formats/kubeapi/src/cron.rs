@@ -97,7 +97,7 @@ impl Schedule {
 
     /// Returns the scheduled days from that of `start` on, forwards or backwards.
     fn days(&self, start: Timestamp, step: i32) -> impl Iterator<Item = jiff::civil::Date> + '_ {
-        let start = start.to_zoned(self.zone.clone()).date();
+        let start = start.to_zoned_datetime(self.zone.clone()).date();
         let near = start
             .series(step.days())
             .take_while(move |date| (date.year() - start.year()).abs() <= YEARS_AHEAD);
@@ -213,7 +213,9 @@ mod tests {
         for _ in 0..4 {
             at = schedule.next_after(at).unwrap();
             let stamp = Timestamp::from_millisecond(i64::try_from(at.0).unwrap()).unwrap();
-            texts.push(stamp.to_zoned(schedule.zone.clone()).strftime("%a %Y-%m-%d %H:%M %Z").to_string());
+            texts.push(
+                stamp.to_zoned_datetime(schedule.zone.clone()).strftime("%a %Y-%m-%d %H:%M %Z").to_string(),
+            );
         }
         want.assert_eq(&texts.join("\n"));
     }

@@ -151,7 +151,7 @@ impl LeaderElection {
         LeaseSpec {
             holder_identity: Some(holder),
             lease_duration_seconds: i32::try_from(FREE_AFTER.as_secs()).ok(),
-            renew_time: Some(MicroTime(jiff::Timestamp::now())),
+            renew_time: Some(MicroTime(k8s_openapi::jiff::Timestamp::now())),
             ..LeaseSpec::default()
         }
     }

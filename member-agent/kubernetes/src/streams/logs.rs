@@ -19,9 +19,14 @@ pub(crate) fn params(options: &LogOptions) -> LogParams {
         tail_lines: number(options.tail_lines),
         timestamps: options.timestamps,
         // The API accepts only one of `sinceTime` and `sinceSeconds`.
-        since_time: options.since(jiff::Timestamp::now()),
+        since_time: options.since(jiff::Timestamp::now()).map(api_time),
         ..LogParams::default()
     }
+}
+
+/// The client's types have an older version of `jiff`.
+fn api_time(time: jiff::Timestamp) -> k8s_openapi::jiff::Timestamp {
+    k8s_openapi::jiff::Timestamp::from_nanosecond(time.as_nanosecond()).unwrap_or_default()
 }
 
 /// Prefixes of the errors that a kubelet returns as log content when the container or its log file is gone.

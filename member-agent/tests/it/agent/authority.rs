@@ -44,7 +44,7 @@ impl Authority {
         let mut params = CertificateParams::default();
         params.subject_alt_names = vec![SanType::URI(uri.try_into().unwrap())];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-        let now = SystemTime::from(Timestamp::now() + ahead);
+        let now = SystemTime::try_from(Timestamp::now() + ahead).unwrap();
         (params.not_before, params.not_after) = ((now - HOUR).into(), (now + 48 * HOUR).into());
         let certificate = params.signed_by(&key, &self.issuer).unwrap();
         (certificate.der().clone(), PrivateKeyDer::try_from(key.serialize_der()).unwrap())

@@ -78,7 +78,7 @@ fn training() -> Value {
             "entrypoint": format!("python -c \"{PROGRAM}\""),
             "submitterPodTemplate": pod("ray-job-submitter", "Never"),
             "rayClusterSpec": {
-                "rayVersion": "2.52.0",
+                "rayVersion": "2.61.0",
                 "headGroupSpec": {"rayStartParams": parameters, "template": pod("ray-head", "Always")},
                 "workerGroupSpecs": [{
                     "groupName": "small", "replicas": 1, "minReplicas": 1, "maxReplicas": 1,

@@ -199,7 +199,7 @@ async fn shards_from_before_a_restart_do_not_count() {
     for epoch in [1, 2] {
         let rig = Rig::new().await;
         rig.put(rank(1, "step", 0)).await.unwrap();
-        let restarted = Get { rank: Some(0).filter(|_| epoch == 1), ..reader(epoch) };
+        let restarted = Get { rank: (epoch == 1).then_some(0), ..reader(epoch) };
         assert!(matches!(rig.get(restarted).await, Err(Error::NotFound)));
         assert!(matches!(rig.put(rank(epoch, "step", 1)).await, Ok(Stored::Waiting { ranks: 1 })), "{epoch}");
     }

@@ -15,6 +15,7 @@ use muster_api::{Route, routes};
 use muster_gateway::{Config, Hub, HubError, Listeners, Validity};
 use muster_model::variable;
 use rustls::ServerConfig;
+use rustls::crypto::aws_lc_rs;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use serde::Serialize;
@@ -208,7 +209,10 @@ fn reachable(listener: &TcpListener, flag: &str) -> anyhow::Result<SocketAddr> {
 fn read_tls(chain: &Path, key: &Path) -> anyhow::Result<Arc<ServerConfig>> {
     let chain = CertificateDer::pem_file_iter(chain)?.collect::<Result<_, _>>()?;
     let key = PrivateKeyDer::from_pem_file(key)?;
-    Ok(Arc::new(ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key)?))
+    let builder = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
+    Ok(Arc::new(
+        builder.with_safe_default_protocol_versions()?.with_no_client_auth().with_single_cert(chain, key)?,
+    ))
 }
 
 /// Returns an origin as browsers write it: in lower case, and without its scheme's usual port. The variable may be empty.

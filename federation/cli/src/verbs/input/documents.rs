@@ -109,20 +109,26 @@ fn plural(kind: &str) -> String {
     }
 }
 
-/// Reads a members file or entry. The type of each field is known, so `cpu: 96` and `region: no` are text there.
+/// Reads a members file or entry. The type of each field is known, so `cpu: 96` and `region: no` are text there,
+/// and `gpus: "8"` is a number.
 pub fn typed_yaml<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     // The library's limits on expanded aliases and on nesting apply without a budget too.
-    let options = serde_saphyr::options! { budget: None, duplicate_keys: DuplicateKeyPolicy::LastWins };
+    let options = serde_saphyr::options! {
+        budget: None,
+        duplicate_keys: DuplicateKeyPolicy::LastWins,
+        coerce_quoted_scalars: true,
+    };
     let indented = indent_quoted_lines(text);
     serde_saphyr::from_str_with_options(indented.as_deref().unwrap_or(text), options)
-        .map_err(|error| yaml_error(&error))
+        .map_err(|error| yaml_error(error.without_snippet()))
 }
 
-/// Formats a YAML error and its position on one line. Omits the source snippet, which may contain a secret key.
-pub fn yaml_error(error: &serde_saphyr::Error) -> String {
+/// Formats a YAML error and its position on one line. Callers remove its snippet of the source, which may contain a
+/// secret key: kubeconfigs are read by another version of the parser, whose errors have another type.
+pub fn yaml_error(error: &impl std::error::Error) -> String {
     // The parser's advice on duplicate keys is for programmers.
     let advice = ", set DuplicateKeyPolicy in Options if acceptable";
-    error.without_snippet().to_string().replace(advice, "; remove one")
+    error.to_string().replace(advice, "; remove one")
 }
 
 /// Groups objects by namespace, in order of first appearance.

@@ -108,6 +108,11 @@ fn a_members_file_may_use_one_anchor_often() {
 }
 
 #[test]
+fn a_typed_file_may_quote_numbers_and_switches() {
+    assert_eq!(typed_yaml::<(u32, f64, bool)>(r#"["8", '1.5', "true"]"#).unwrap(), (8, 1.5, true));
+}
+
+#[test]
 fn a_wrong_file_has_exit_code_65() {
     let error = documents("kind: A\n").unwrap_err();
     assert_eq!(crate::exit::report(&error), std::process::ExitCode::from(65));

@@ -78,7 +78,6 @@ pub fn to_yaml(value: &Value) -> Result<String, Failure> {
     options.folded_wrap_chars = usize::MAX;
     options.min_fold_chars = usize::MAX;
     options.compact_list_indent = true;
-    options.empty_as_braces = true;
     serde_saphyr::to_string_with_options(value, options)
         .map_err(|error| Failure::negative(format!("-o yaml: {error}")))
 }

@@ -96,9 +96,9 @@ impl<'a> YamlReader<'a> {
         let mut value = Value::Null;
         loop {
             match self.next()? {
-                Event::StreamEnd => return Ok(None),
-                Event::StreamStart | Event::DocumentStart(..) => {}
-                Event::DocumentEnd => {
+                Event::StreamEnd { .. } => return Ok(None),
+                Event::StreamStart { .. } | Event::DocumentStart { .. } => {}
+                Event::DocumentEnd { .. } => {
                     return Ok(Some(YamlDocument {
                         value,
                         duplicates: std::mem::take(&mut self.duplicates),
@@ -110,7 +110,7 @@ impl<'a> YamlReader<'a> {
     }
 
     fn next(&mut self) -> Result<Event<'a>, String> {
-        let Some(next) = self.parser.next_event() else { return Ok(Event::StreamEnd) };
+        let next = self.parser.next_event().ok_or("the text ends too early")?;
         self.position = next.as_ref().map_or_else(|error| *error.marker(), |(_, span)| span.start);
         next.map(|(event, _)| event).map_err(|error| error.info())
     }
@@ -119,10 +119,12 @@ impl<'a> YamlReader<'a> {
         check_depth(depth)?;
         let anchor = event.anchor_id();
         let value = match event {
-            Event::Scalar(text, style, _, tag) => scalar(&text, style, tag.as_deref(), self.dialect)?,
-            Event::SequenceStart(..) => self.sequence(depth + 1)?,
-            Event::MappingStart(..) => self.mapping(depth + 1)?,
-            Event::Alias(id) => {
+            Event::Scalar { value: text, style, tag, .. } => {
+                scalar(&text, style, tag.as_deref(), self.dialect)?
+            }
+            Event::SequenceStart { .. } => self.sequence(depth + 1)?,
+            Event::MappingStart { .. } => self.mapping(depth + 1)?,
+            Event::Alias { anchor_id: id, .. } => {
                 let anchored = self.anchors.get(&id).ok_or("an anchor contains itself; remove the alias")?;
                 self.count_copy(memory(anchored, depth)?)?;
                 self.anchors[&id].clone()
@@ -140,7 +142,7 @@ impl<'a> YamlReader<'a> {
         let mut items = Vec::new();
         loop {
             match self.next()? {
-                Event::SequenceEnd => return Ok(Value::Array(items)),
+                Event::SequenceEnd { .. } => return Ok(Value::Array(items)),
                 event => items.push(self.value(event, depth)?),
             }
         }
@@ -150,8 +152,8 @@ impl<'a> YamlReader<'a> {
         let (mut fields, mut has_merged) = (Map::new(), false);
         loop {
             let key = match self.next()? {
-                Event::MappingEnd => return Ok(Value::Object(fields)),
-                Event::Scalar(text, ScalarStyle::Plain, ..) if text == "<<" => None,
+                Event::MappingEnd { .. } => return Ok(Value::Object(fields)),
+                Event::Scalar { value, style: ScalarStyle::Plain { .. }, .. } if value == "<<" => None,
                 event => Some(key_text(self.value(event, depth)?)?),
             };
             let (line, event) = (self.position.line(), self.next()?);

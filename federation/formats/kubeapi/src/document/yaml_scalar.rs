@@ -22,8 +22,8 @@ pub(super) fn scalar(
 ) -> Result<Value, String> {
     let Some(tag) = tag else {
         return match (style, dialect) {
-            (ScalarStyle::Plain, Dialect::Kubectl) => plain(text),
-            (ScalarStyle::Plain, Dialect::Python) => Ok(plain_of_python(text)),
+            (ScalarStyle::Plain { .. }, Dialect::Kubectl) => plain(text),
+            (ScalarStyle::Plain { .. }, Dialect::Python) => Ok(plain_of_python(text)),
             _ => Ok(text.into()),
         };
     };

@@ -39,7 +39,7 @@ pub(super) fn day_of(time: TimeMs, zone: &TimeZone) -> String {
 
 /// Returns the next midnight, which is always later than `time`.
 pub(super) fn end_of_day(time: TimeMs, zone: &TimeZone) -> TimeMs {
-    let tomorrow = local(time, zone).date().tomorrow().and_then(|day| day.to_zoned(zone.clone()));
+    let tomorrow = local(time, zone).date().tomorrow().and_then(|day| day.to_zoned_datetime(zone.clone()));
     let midnight =
         tomorrow.map_or(u64::MAX, |start| start.timestamp().as_millisecond().max(0).unsigned_abs());
     // A clock that is set back across midnight passes it twice.

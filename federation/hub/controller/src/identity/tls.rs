@@ -4,16 +4,23 @@ use std::sync::Arc;
 
 use muster_proto::federation::FILES_PROTOCOL;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, Error, RootCertStore,
-    ServerConfig, SignatureScheme,
+    ServerConfig, SignatureScheme, SupportedProtocolVersion,
 };
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 
 use super::peer::Peer;
+
+const ONLY_TLS13: &[&SupportedProtocolVersion] = &[&rustls::version::TLS13];
+
+fn provider() -> Arc<CryptoProvider> {
+    Arc::new(aws_lc_rs::default_provider())
+}
 
 /// Why TLS cannot be set up.
 #[derive(Debug, thiserror::Error)]
@@ -71,7 +78,7 @@ impl TlsMaterial {
 
     /// The server side of a port.
     pub fn server(&self, auth: ClientAuth) -> Result<ServerConfig, TlsError> {
-        let roots = WebPkiClientVerifier::builder(self.roots()?);
+        let roots = WebPkiClientVerifier::builder_with_provider(self.roots()?, provider());
         let verifier = match auth {
             ClientAuth::Required => roots.build(),
             ClientAuth::Optional | ClientAuth::Members => roots.allow_unauthenticated().build(),
@@ -81,13 +88,13 @@ impl TlsMaterial {
             ClientAuth::Optional | ClientAuth::Members => Arc::new(AlsoExpired(verifier, auth)),
             ClientAuth::Required => verifier,
         };
-        let builder = match auth {
-            ClientAuth::Optional => ServerConfig::builder(),
-            ClientAuth::Members | ClientAuth::Required => {
-                ServerConfig::builder_with_protocol_versions(&[&rustls::version::TLS13])
-            }
+        let versions = match auth {
+            ClientAuth::Optional => rustls::DEFAULT_VERSIONS,
+            ClientAuth::Members | ClientAuth::Required => ONLY_TLS13,
         };
-        let mut config = builder
+        let mut config = ServerConfig::builder_with_provider(provider())
+            .with_protocol_versions(versions)
+            .map_err(TlsError::Config)?
             .with_client_cert_verifier(verifier)
             .with_single_cert(self.chain()?, self.key()?)
             .map_err(TlsError::Config)?;
@@ -104,11 +111,13 @@ impl TlsMaterial {
 
     /// The client side towards another replica of this name.
     pub fn client_to_replica(&self, replica: &str) -> Result<ClientConfig, TlsError> {
-        let inner = rustls::client::WebPkiServerVerifier::builder(self.roots()?)
+        let inner = rustls::client::WebPkiServerVerifier::builder_with_provider(self.roots()?, provider())
             .build()
             .map_err(|error| TlsError::Config(Error::General(error.to_string())))?;
         let verifier = Arc::new(OnlyReplica { inner, replica: replica.to_owned() });
-        let mut config = ClientConfig::builder_with_protocol_versions(&[&rustls::version::TLS13])
+        let mut config = ClientConfig::builder_with_provider(provider())
+            .with_protocol_versions(ONLY_TLS13)
+            .map_err(TlsError::Config)?
             .dangerous()
             .with_custom_certificate_verifier(verifier)
             .with_client_auth_cert(self.chain()?, self.key()?)

@@ -43,8 +43,8 @@ impl Cycle<'_> {
         }
         let position = Position::of(key, job);
         let mut missing = displaced_pods(&within_charge(self.view, job), attempt, member);
-        missing.rules.share_of =
-            Some(self.view.running().object(key)?.job_uid()).filter(|_| !failed_on.is_empty());
+        let job_uid = self.view.running().object(key)?.job_uid();
+        missing.rules.share_of = (!failed_on.is_empty()).then_some(job_uid);
         // These pods need not start together: place some now, and the rest in a later cycle.
         while missing.pod_sets.iter().any(|set| set.count > 0) {
             let bucket = Bucket::of(&missing);

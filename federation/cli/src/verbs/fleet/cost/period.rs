@@ -88,7 +88,7 @@ fn day(text: &str, now: TimeMs, zone: &TimeZone) -> Option<Date> {
 }
 
 fn start_of(day: Date, zone: &TimeZone) -> Option<TimeMs> {
-    let ms = day.to_zoned(zone.clone()).ok()?.timestamp().as_millisecond();
+    let ms = day.to_zoned_datetime(zone.clone()).ok()?.timestamp().as_millisecond();
     Some(TimeMs(ms.max(0).unsigned_abs()))
 }
 

@@ -36,7 +36,7 @@ impl Display {
     }
 
     pub fn show(&mut self, frame: String) -> io::Result<()> {
-        let time = jiff::Zoned::now().strftime("%H:%M:%S").to_string();
+        let time = jiff::ZonedDateTime::now().strftime("%H:%M:%S").to_string();
         let is_first = self.last.is_none();
         let text = match self.rows() {
             Some(rows) => {

@@ -5,7 +5,9 @@ mod open_file;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use russh_sftp::protocol::{Attrs, Data, File, FileAttributes, Handle, Name, OpenFlags, Status, StatusCode};
+use russh_sftp::protocol::{
+    Attrs, Data, File, FileAttributes, Handle, Name, OpenFlags, SftpHandle, Status, StatusCode,
+};
 use russh_sftp::server::{Handler, StatusReply};
 
 use self::open_file::OpenFile;
@@ -20,9 +22,9 @@ const NAMES_MAX: usize = 100;
 pub struct Sftp {
     remote: Arc<Remote>,
     shell: Shell,
-    files: BTreeMap<String, OpenFile>,
+    files: BTreeMap<SftpHandle, OpenFile>,
     /// The entries that were not sent yet.
-    folders: BTreeMap<String, Vec<File>>,
+    folders: BTreeMap<SftpHandle, Vec<File>>,
     handles: u64,
 }
 
@@ -38,15 +40,15 @@ impl Sftp {
         Ok(Sftp { remote, shell, files: BTreeMap::new(), folders: BTreeMap::new(), handles: 0 })
     }
 
-    fn new_handle(&mut self) -> Result<String, String> {
+    fn new_handle(&mut self) -> Result<SftpHandle, String> {
         if self.files.len() + self.folders.len() >= HANDLES_MAX {
             return Err(format!("{HANDLES_MAX} files are open; close some"));
         }
         self.handles += 1;
-        Ok(self.handles.to_string())
+        Ok(self.handles.to_string().into())
     }
 
-    fn file(&mut self, handle: &str) -> Result<&mut OpenFile, Refusal> {
+    fn file(&mut self, handle: &SftpHandle) -> Result<&mut OpenFile, Refusal> {
         self.files.get_mut(handle).ok_or(Refusal::Code(StatusCode::Failure))
     }
 
@@ -82,7 +84,7 @@ impl Handler for Sftp {
         Ok(Handle { id, handle })
     }
 
-    async fn close(&mut self, id: u32, handle: String) -> Result<Status, Refusal> {
+    async fn close(&mut self, id: u32, handle: SftpHandle) -> Result<Status, Refusal> {
         self.folders.remove(&handle);
         if let Some(file) = self.files.remove(&handle) {
             file.close(&mut self.shell).await?;
@@ -90,7 +92,7 @@ impl Handler for Sftp {
         Ok(done(id))
     }
 
-    async fn read(&mut self, id: u32, handle: String, offset: u64, length: u32) -> Result<Data, Refusal> {
+    async fn read(&mut self, id: u32, handle: SftpHandle, offset: u64, length: u32) -> Result<Data, Refusal> {
         let data = self.file(&handle)?.read(offset, length).await?;
         if data.is_empty() { Err(Refusal::Code(StatusCode::Eof)) } else { Ok(Data { id, data }) }
     }
@@ -98,7 +100,7 @@ impl Handler for Sftp {
     async fn write(
         &mut self,
         id: u32,
-        handle: String,
+        handle: SftpHandle,
         offset: u64,
         data: Vec<u8>,
     ) -> Result<Status, Refusal> {
@@ -114,7 +116,7 @@ impl Handler for Sftp {
         Ok(Attrs { id, attrs: self.shell.stat("", &path).await? })
     }
 
-    async fn fstat(&mut self, id: u32, handle: String) -> Result<Attrs, Refusal> {
+    async fn fstat(&mut self, id: u32, handle: SftpHandle) -> Result<Attrs, Refusal> {
         let path = self.file(&handle)?.flushed().await?;
         self.stat(id, path).await
     }
@@ -124,7 +126,12 @@ impl Handler for Sftp {
         Ok(done(id))
     }
 
-    async fn fsetstat(&mut self, id: u32, handle: String, wanted: FileAttributes) -> Result<Status, Refusal> {
+    async fn fsetstat(
+        &mut self,
+        id: u32,
+        handle: SftpHandle,
+        wanted: FileAttributes,
+    ) -> Result<Status, Refusal> {
         let path = self.file(&handle)?.flushed().await?;
         self.setstat(id, path, wanted).await
     }
@@ -136,7 +143,7 @@ impl Handler for Sftp {
         Ok(Handle { id, handle })
     }
 
-    async fn readdir(&mut self, id: u32, handle: String) -> Result<Name, Refusal> {
+    async fn readdir(&mut self, id: u32, handle: SftpHandle) -> Result<Name, Refusal> {
         let rest = self
             .folders
             .get_mut(&handle)

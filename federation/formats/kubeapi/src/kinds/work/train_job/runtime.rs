@@ -72,7 +72,7 @@ pub(super) fn named_runtime(train_job: &Value) -> Option<(&str, &str)> {
     let reference = At::root(train_job, "").down(&["spec", "runtimeRef"]);
     let kind = reference.field("kind").some_text().unwrap_or(CLUSTER_KIND);
     let is_runtime = kind == CLUSTER_KIND || kind == NAMESPACE_KIND;
-    Some((kind, reference.field("name").some_text()?)).filter(|_| is_runtime)
+    is_runtime.then_some((kind, reference.field("name").some_text()?))
 }
 
 /// Copies a stored runtime into a TrainJob, replacing any earlier copy.
