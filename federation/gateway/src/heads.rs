@@ -115,8 +115,9 @@ pub fn rewrite(headers: &mut HeaderMap, route: &ServiceRoute, peer: IpAddr, sche
     for name in [CONNECTION, EXPECT, FORWARDED, PROXY_AUTHORIZATION] {
         headers.remove(name);
     }
-    let cookies =
-        headers.get_all(COOKIE).iter().flat_map(|line| line.to_str().unwrap_or_default().split(';'));
+    // Browsers send cookies in UTF-8, which `to_str` refuses.
+    let lines = headers.get_all(COOKIE).iter().filter_map(|line| str::from_utf8(line.as_bytes()).ok());
+    let cookies = lines.flat_map(|line| line.split(';'));
     let is_foreign = |cookie: &&str| !CONSOLE_COOKIES.iter().any(|name| cookie.starts_with(name));
     let cookies = cookies.map(str::trim).filter(is_foreign).collect::<Vec<_>>().join("; ");
     set(headers, "cookie", cookies);
@@ -156,7 +157,7 @@ fn begins_a_part(rest: &str) -> bool {
 
 /// Replaces a header. An empty or invalid value removes it.
 pub fn set(headers: &mut HeaderMap, name: &'static str, value: String) {
-    match HeaderValue::try_from(value) {
+    match HeaderValue::try_from(value.into_bytes()) {
         Ok(value) if !value.is_empty() => headers.insert(name, value),
         _ => headers.remove(name),
     };
@@ -208,10 +209,14 @@ mod tests {
     fn no_credential_of_the_hub_reaches_the_replica() {
         let mut headers = HeaderMap::new();
         set(&mut headers, "authorization", "Bearer secret".to_owned());
-        set(&mut headers, "cookie", "a=1; muster-console-80=secret;__Host-muster-0a=secret; b=2".to_owned());
+        set(
+            &mut headers,
+            "cookie",
+            "a=1; muster-console-80=secret;__Host-muster-0a=secret; b=köln".to_owned(),
+        );
         rewrite(&mut headers, &route(false), [127, 0, 0, 1].into(), "http");
         assert!(!format!("{headers:?}").contains("secret"), "{headers:?}");
-        assert_eq!(headers[COOKIE], "a=1; b=2");
+        assert_eq!(headers[COOKIE].as_bytes(), "a=1; b=köln".as_bytes());
     }
 
     #[test]

@@ -91,7 +91,8 @@ async fn get(url: &str, headers: &[Header]) -> Result<()> {
         .tls_danger_accept_invalid_certs(true);
     let mut request = builder.build()?.get(url);
     for Header { name, value } in headers {
-        request = request.header(name, value);
+        // As text, a value could have only ASCII. The kubelet sends other letters too.
+        request = request.header(name, value.as_bytes());
     }
     let status = request.send().await?.status();
     ensure!(status.as_u16() < 400, "it answers {status}");

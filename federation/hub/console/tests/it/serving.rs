@@ -5,7 +5,8 @@ use http::{Request, StatusCode};
 use muster_console::{Foreign, check_host, check_origin, cookie, file, page};
 
 fn get(uri: &str, headers: &[(&str, &str)]) -> Parts {
-    let request = headers.iter().fold(Request::get(uri), |request, pair| request.header(pair.0, pair.1));
+    let request =
+        headers.iter().fold(Request::get(uri), |request, pair| request.header(pair.0, pair.1.as_bytes()));
     request.body(()).unwrap().into_parts().0
 }
 

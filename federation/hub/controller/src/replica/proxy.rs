@@ -62,7 +62,7 @@ impl Proxy {
             head.headers
                 .get_all(name)
                 .iter()
-                .filter_map(|value| Some(value.to_str().ok()?.to_owned()))
+                .filter_map(|value| String::from_utf8(value.as_bytes().to_vec()).ok())
                 .collect::<Vec<_>>()
         };
         let first = HttpHead {

@@ -156,7 +156,8 @@ fn answer(call: &Call, head: &HttpHead, chunks: Streaming<HttpChunk>) -> Respons
     if let Ok(content_type) = HeaderValue::from_str(&head.content_type) {
         headers.insert(CONTENT_TYPE, content_type);
     }
-    for warning in head.warnings.iter().filter_map(|warning| HeaderValue::from_str(warning).ok()) {
+    for warning in head.warnings.iter().filter_map(|warning| HeaderValue::from_bytes(warning.as_bytes()).ok())
+    {
         headers.append(WARNING, warning);
     }
     response

@@ -186,7 +186,8 @@ pub fn relayed_failure(code: StatusCode, body: Bytes) -> Response<Body> {
 /// replaced by one that counts them.
 pub fn with_warnings(mut response: Response<Body>, warnings: &[String]) -> Response<Body> {
     let mut add = |text: &str| {
-        if let Ok(value) = HeaderValue::from_str(&warning_header(text)) {
+        // A warning may quote the user's text, and `from_str` takes only ASCII.
+        if let Ok(value) = HeaderValue::from_bytes(warning_header(text).as_bytes()) {
             response.headers_mut().append(WARNING, value);
         }
     };
@@ -231,6 +232,12 @@ fn response(code: StatusCode, content_type: HeaderValue, bytes: Bytes) -> Respon
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_warning_may_quote_any_letters() {
+        let response = with_warnings(json_bytes(StatusCode::OK, Vec::new()), &["größe".to_owned()]);
+        assert_eq!(response.headers()[WARNING].as_bytes(), "299 - \"größe\"".as_bytes());
+    }
 
     #[test]
     fn warnings_fit_into_a_head() {
