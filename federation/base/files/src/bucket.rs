@@ -16,7 +16,6 @@ use std::time::Duration;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use http::{HeaderName, HeaderValue, Method};
 use muster_api::files::SignedUrl;
-use muster_api::url::escape;
 use object_store::aws::AmazonS3Builder;
 use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
@@ -154,7 +153,6 @@ impl Bucket {
         headers: BTreeMap<&'static str, String>,
     ) -> Result<SignedUrl, Error> {
         let path: Path = self.address.prefix.parts().chain(path.parts()).collect();
-        let path = if self.address.cloud == Cloud::Google { escaped(&path) } else { path };
         let mut options = SignedUrlOptions::new();
         // Azure's signatures cannot cover headers.
         if self.address.cloud != Cloud::Azure {
@@ -192,12 +190,6 @@ impl Address {
             Path::parse(prefix).map_err(|_| invalid("has `//`, `.`, `..` or a control character"))?;
         Ok(Address { cloud, name: name.to_owned(), prefix, is_folder })
     }
-}
-
-/// The library puts a name into Google's URLs as it is, where `?`, `\` or `%2e%2e` would select another object.
-fn escaped(path: &Path) -> Path {
-    let parts: Vec<String> = path.parts().map(|part| escape(part.as_ref())).collect();
-    Path::parse(parts.join("/")).expect("escaping keeps a path valid")
 }
 
 /// The hub answers 503 soon, because its clients try again themselves.

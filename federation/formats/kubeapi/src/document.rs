@@ -4,7 +4,6 @@
 //! in the same pass, in document order, and stay in the value.
 
 mod yaml;
-mod yaml_quotes;
 mod yaml_scalar;
 
 use std::cell::{Cell, RefCell};
@@ -18,7 +17,6 @@ use crate::protobuf;
 use crate::schema::{Field, Schemas, Type};
 
 pub use yaml::{YamlDocument, YamlError, read_yaml};
-pub use yaml_quotes::indent_quoted_lines;
 pub use yaml_scalar::Dialect;
 
 /// Memory for the aliases of one YAML body: many times the largest object.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use muster_kubeapi::document::{Dialect, indent_quoted_lines, read_yaml};
+use muster_kubeapi::document::{Dialect, read_yaml};
 use muster_kubeapi::manifests::documents::{identity, objects, values_of_python};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -118,9 +118,7 @@ pub fn typed_yaml<T: DeserializeOwned>(text: &str) -> Result<T, String> {
         duplicate_keys: DuplicateKeyPolicy::LastWins,
         coerce_quoted_scalars: true,
     };
-    let indented = indent_quoted_lines(text);
-    serde_saphyr::from_str_with_options(indented.as_deref().unwrap_or(text), options)
-        .map_err(|error| yaml_error(error.without_snippet()))
+    serde_saphyr::from_str_with_options(text, options).map_err(|error| yaml_error(error.without_snippet()))
 }
 
 /// Formats a YAML error and its position on one line. Callers remove its snippet of the source, which may contain a

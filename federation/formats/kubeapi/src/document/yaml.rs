@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value};
 use serde_saphyr::granit_parser::{self, Event, Marker, Parser, ScalarStyle, StrInput};
 
-use super::yaml_quotes::indent_quoted_lines;
 use super::yaml_scalar::{Dialect, scalar};
 
 /// Levels of nesting. Stored objects must stay below the 128 levels of the JSON reader.
@@ -41,17 +40,6 @@ pub struct YamlError {
 /// # Errors
 /// The text is not YAML, has no form in JSON, or passes a limit.
 pub fn read_yaml(
-    text: &str,
-    copies_max_mib: usize,
-    dialect: Dialect,
-) -> Result<Vec<YamlDocument>, YamlError> {
-    read_as_written(text, copies_max_mib, dialect).or_else(|error| {
-        let indented = indent_quoted_lines(text).ok_or(error)?;
-        read_as_written(&indented, copies_max_mib, dialect)
-    })
-}
-
-fn read_as_written(
     text: &str,
     copies_max_mib: usize,
     dialect: Dialect,
@@ -256,6 +244,33 @@ mod tests {
         for refused in ["{~: 1}", ".inf", "!!int x", "{<<: 1}", "&a [*a]"] {
             assert!(read(refused).contains(" at line 1, column "), "{refused}");
         }
+    }
+
+    /// YAML 1.2 wants them deeper than their key, while kubectl and PyYAML take any indentation.
+    #[test]
+    fn quoted_lines_may_have_any_indentation() {
+        for (yaml, json) in [
+            ("a: \"é\nb\"", r#"{"a":"é b"}"#),
+            (
+                "a:\n  b: 'it\n''s\n\n# c: \\'\nd: \"\\\"\\\\\n- e\"",
+                r#"{"a":{"b":"it 's\n# c: \\"},"d":"\"\\ - e"}"#,
+            ),
+            ("a:\r\n  - 'b\r\n\tc' # it's\r\n  - 'd\r\ne'\r\n", r#"{"a":["b c","d e"]}"#),
+            (
+                "a: 'b\nc'\nd: |\n  e: 'f\n  g'\nh: it's\ni: 'j\nk'",
+                r#"{"a":"b c","d":"e: 'f\ng'\n","h":"it's","i":"j k"}"#,
+            ),
+            ("a:\n  b: ['c\n\td', e]\nf: 'g\nh'", r#"{"a":{"b":["c d","e"]},"f":"g h"}"#),
+        ] {
+            assert_eq!(read(yaml), json, "{yaml}");
+        }
+    }
+
+    #[test]
+    fn a_forgotten_quote_is_reported_and_swallows_no_document() {
+        assert_eq!(read("a: 'b\nc: d"), "document 1: unclosed quote at line 1, column 4");
+        assert!(read("a: 'b\nc\n---\nd'").starts_with("document 1: "));
+        assert!(read("a: 'b\nc'\nd: *e").contains(" at line 3,"));
     }
 
     #[test]
