@@ -7,10 +7,8 @@ use crate::functions::{FUNCTIONS, HAS, METHODS, OPERATORS};
 use crate::value::Val;
 
 const EXPRESSION_MAX_BYTES: usize = 4_096;
-/// Maximum nesting of brackets.
-const BRACKETS_MAX: u16 = 16;
-/// Maximum depth of the tree, which bounds the interpreter's stack.
-const DEPTH_MAX: usize = 64;
+/// Maximum depth of the tree, which bounds the interpreter's stack. The parser also applies it to nested brackets.
+const DEPTH_MAX: u16 = 64;
 const NESTED_LOOPS_MAX: usize = 3;
 const REGEX_MAX_BYTES: usize = 64 << 10;
 /// The parser recurses once per operator of a chain such as `1+1+1`. Only the touched pages take memory.
@@ -60,7 +58,7 @@ pub enum Search {
 
 struct Compiler {
     names: Vec<String>,
-    depth: usize,
+    depth: u16,
     loops: usize,
     allows_decimals: bool,
 }
@@ -87,7 +85,7 @@ fn compile_as(text: &str, names: &[String], allows_decimals: bool) -> Result<Nod
     }
     let parse = || {
         // This environment has no macros, so `all` and `has` stay plain calls.
-        let parser = cel::Env::default().parser().max_recursion_depth(BRACKETS_MAX);
+        let parser = cel::Env::default().parser().max_recursion_depth(DEPTH_MAX);
         let tree = parser.parse(text).map_err(|found| match found.errors.first() {
             Some(error) if error.pos.0 > 0 => {
                 format!("line {}, column {}: {}", error.pos.0, error.pos.1, error.msg)

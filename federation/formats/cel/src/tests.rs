@@ -93,6 +93,16 @@ fn wrong_and_expensive_expressions_are_refused() {
 }
 
 #[test]
+fn long_chains_and_deep_brackets_are_within_the_limit() {
+    let chain = format!("1{} == 61", " + 1".repeat(60));
+    let brackets = format!("{}true{}", "(".repeat(60), ")".repeat(60));
+    let mixed = format!("{}1{} == 1", "[true ? {1: (".repeat(15), ")}[1] : 0][0]".repeat(15));
+    for text in [chain, brackets, mixed] {
+        assert_eq!(run(&text), Ok(true), "{text}");
+    }
+}
+
+#[test]
 fn evaluation_ends_when_the_budget_is_spent() {
     for text in [
         "object.many.all(a, object.many.all(b, a == b))",
