@@ -129,7 +129,9 @@ impl Staging<'_> {
         output(&mut self.tool("chmod -R 00755 debian/tmp/DEBIAN"))?;
         // dpkg-shlibdeps needs this file, but nothing in it.
         fs::write(self.path("debian/control")?, "")?;
-        let libraries = output(&mut self.tool("dpkg-shlibdeps -O debian/tmp/usr/bin/muster"))?;
+        // Debian's libraries come first, because another compiler's libgcc belongs to no package.
+        let debians = format!("-l/lib/{}-linux-gnu", std::env::consts::ARCH);
+        let libraries = output(self.tool("dpkg-shlibdeps -O debian/tmp/usr/bin/muster").arg(debians))?;
         let architecture = output(&mut self.tool("dpkg --print-architecture"))?;
         let size = output(&mut self.tool("du -sk --apparent-size debian/tmp/usr"))?;
         let control = fs::read_to_string(sources.join("control"))?

@@ -9,7 +9,8 @@ export PYTHONDONTWRITEBYTECODE=1 REGISTRY=localhost:5443 LOGIN=ops:pass/word:1
 # Starts Debian's registry with TLS and a password, and fills it.
 start_registry() {
     local options=(-newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2)
-    openssl req -x509 "${options[@]}" -subj /CN=site -keyout site.key -out site.pem 2>/dev/null
+    # Python trusts an authority only if it states its key's usage.
+    openssl req -x509 "${options[@]}" -subj /CN=site -keyout site.key -out site.pem -addext keyUsage=keyCertSign 2>/dev/null
     openssl req -x509 "${options[@]}" -subj /CN=registry -keyout registry.key -out registry.pem -CA site.pem -CAkey site.key \
         -addext subjectAltName=DNS:localhost -addext basicConstraints=CA:false 2>/dev/null
     # containerd would expect no TLS at localhost.
