@@ -7,7 +7,10 @@ mount -t tmpfs -o mode=755 tmpfs fs
 mkdir -p fs/{bin,dev,etc,proc,run/systemd/system,srv,tmp,usr/bin,var/lib/dpkg,var/log}
 (umask 077; CARGO_MANIFEST_DIR=$CHECKOUT/xtask xtask dist --executable bin/muster --out fs/srv)
 
-libraries() { { ldd "$1" || true; } | { grep -o '/[^ ]*' || true; } | xargs -r cp -L --parents -t fs; }
+# The root has no ld.so.cache, so it gets Debian's libraries, and not those in another compiler's folder.
+libraries() {
+    { LD_LIBRARY_PATH=/lib/$(uname -m)-linux-gnu ldd "$1" || true; } | { grep -o '/[^ ]*' || true; } | xargs -r cp -L --parents -t fs
+}
 for tool in sh bash cat chown diff dpkg dpkg-deb dpkg-split grep install ldconfig mkdir rm sed setpriv sleep start-stop-daemon \
     systemd-sysusers tar; do
     cp "$(type -P $tool)" fs/bin

@@ -156,7 +156,7 @@ share_muster() {
 # The image has the same content as that of packaging/image.
 make_helper_image() {
     local file files
-    mapfile -t files < <(ldd "$BIN/muster" | grep -o '/[^ ]*')
+    mapfile -t files < <(LD_LIBRARY_PATH=/lib/$(uname -m)-linux-gnu ldd "$BIN/muster" | grep -o '/[^ ]*')
     install -D "$BIN/muster" root/usr/local/bin/muster
     for file in "${files[@]}" /etc/ssl/certs/ca-certificates.crt; do
         install -D "$file" "root$file"
