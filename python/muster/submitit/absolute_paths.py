@@ -22,7 +22,8 @@ class _Search(cloudpickle.Pickler):  # type: ignore[misc]
         self.found: str | None = None
 
     def persistent_id(self, value: object) -> None:
-        if isinstance(value, (str, PurePath)):
+        # The first one counts, because the pickler goes on to the pieces of a path.
+        if self.found is None and isinstance(value, (str, PurePath)):
             text = str(value)
             # Each function names its source file.
             if f"{text}/".startswith(self._prefixes) and not text.endswith(".py"):
