@@ -96,7 +96,7 @@ fn wrong_and_expensive_expressions_are_refused() {
 fn long_chains_and_deep_brackets_are_within_the_limit() {
     let chain = format!("1{} == 61", " + 1".repeat(60));
     let brackets = format!("{}true{}", "(".repeat(60), ")".repeat(60));
-    let mixed = format!("{}1{} == 1", "[true ? {1: (".repeat(10), ")}[1] : 0][0]".repeat(10));
+    let mixed = format!("{}1{} == 1", "[true ? {'': (".repeat(10), ")}[''] : 0][0]".repeat(10));
     for text in [chain, brackets, mixed] {
         assert_eq!(run(&text), Ok(true), "{text}");
     }
