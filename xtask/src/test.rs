@@ -120,15 +120,21 @@ struct Schedule {
 impl Schedule {
     /// Marks a stage as running and returns it, if one follows no unfinished stage.
     fn start_next(&mut self) -> Option<&'static Stage> {
-        let is_unfinished =
-            |name: &&str| self.running.contains(name) || self.waiting.iter().any(|stage| stage.name == *name);
-        let is_building = is_unfinished(&BUILD);
-        let must_wait =
-            |stage: &Stage| stage.after.iter().any(is_unfinished) || (is_building && needs_build(stage));
-        let position = self.waiting.iter().position(|stage| !must_wait(stage))?;
+        let position = self.waiting.iter().position(|stage| !self.must_wait(stage))?;
         let stage = self.waiting.remove(position);
         self.running.push(stage.name);
         Some(stage)
+    }
+
+    /// Whether a stage follows an unfinished one, also by way of stages that are not in this run. Otherwise a resumed
+    /// run would start all its remaining stages at once, and their tests would miss their deadlines.
+    fn must_wait(&self, stage: &Stage) -> bool {
+        let mut earlier = STAGES.iter().filter(|other| stage.after.contains(&other.name));
+        earlier.any(|other| self.is_unfinished(other.name) || self.must_wait(other))
+    }
+
+    fn is_unfinished(&self, name: &str) -> bool {
+        self.running.contains(&name) || self.waiting.iter().any(|stage| stage.name == name)
     }
 
     fn end(&mut self, name: &str, has_failed: bool) {
@@ -138,12 +144,6 @@ impl Schedule {
             self.waiting.clear();
         }
     }
-}
-
-/// Whether a stage follows the build, also through stages that were not chosen.
-fn needs_build(stage: &Stage) -> bool {
-    let mut earlier = STAGES.iter().filter(|other| stage.after.contains(&other.name));
-    earlier.any(|other| other.name == BUILD || needs_build(other))
 }
 
 fn run_all(
@@ -244,6 +244,16 @@ mod tests {
     #[test]
     fn a_single_stage_waits_for_the_build() {
         assert_eq!(start_all(&mut schedule_of(&["cluster"])), [BUILD]);
+    }
+
+    #[test]
+    fn stages_keep_their_order_when_those_between_them_are_left_out() {
+        let mut schedule = schedule_of(&["kube-1", "kube-2", "slurm", "boot"]);
+        start_all(&mut schedule);
+        schedule.end(BUILD, false);
+        assert_eq!(start_all(&mut schedule), ["kube-1", "kube-2"]);
+        schedule.end("kube-1", false);
+        assert_eq!(start_all(&mut schedule), ["boot"]);
     }
 
     #[test]
