@@ -75,10 +75,15 @@ pub fn build(workspace: &Workspace) -> anyhow::Result<PathBuf> {
 }
 
 /// Builds the executable through maturin, which cannot package a finished one. maturin reports the wheel's path.
+///
+/// The executable is copied beside the packages, where the next build does not replace it.
 fn build_with_wheel(workspace: &Workspace, profile: &str, out: &Path) -> anyhow::Result<PathBuf> {
     let mut build = portable_build(workspace, profile)?;
     build.arg(out).env("MATURIN", MATURIN.path()?);
-    Ok(output(&mut build)?.trim_end().into())
+    let built = output(&mut build)?;
+    let copy = out.join("muster");
+    fs::copy(built.trim_end(), &copy).with_context(|| format!("--out: cannot write {}", copy.display()))?;
+    Ok(copy)
 }
 
 fn portable_build(workspace: &Workspace, profile: &str) -> anyhow::Result<Command> {

@@ -74,7 +74,7 @@ enum Command {
     /// Build the manual as a site, and print the path of its first page
     Docs,
     /// Run all checks of a release, which take hours, and print one verdict
-    Release,
+    Release(release::Options),
     /// Regenerate the table of merge keys from a published Kubernetes OpenAPI document
     Openapi {
         /// The published swagger.json
@@ -126,7 +126,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Image(options) => image::run(&workspace, options),
         Command::Dist(options) => dist::run(&workspace, options),
         Command::Docs => docs::run(&workspace),
-        Command::Release => release::run(&workspace),
+        Command::Release(options) => release::run(&workspace, &options),
         Command::Upgrade(options) => upgrade::run(&workspace, &options),
         Command::Soak(arguments) => program::run(&workspace, "soak", &arguments),
         Command::Mutants(options) => mutants::run(&workspace, &options),

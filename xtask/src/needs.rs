@@ -60,7 +60,7 @@ pub static NEEDS: &[Need] = &[
     need("Perl", "has /usr/bin/perl", &[&[PROTECTIONS, "mutants"]]).apt("perl-base"),
     need("a registry and sshd", "has docker-registry htpasswd zstd /usr/sbin/sshd", &[&[IMAGES, "trainers-2", "features", "slurm", "python"]])
         .apt("docker-registry apache2-utils zstd openssh-server"),
-    need("packaging tools", "has dpkg-shlibdeps systemd-analyze", &[&["e2e package::", "outages", "wheel"]]).apt("dpkg-dev systemd"),
+    need("packaging tools", "has dpkg-shlibdeps systemd-analyze", &[&["e2e package::", "outages", "wheel", "packages"]]).apt("dpkg-dev systemd"),
     // The probes of Ray's Pods use wget.
     need("a container runtime", "has containerd /usr/sbin/runc /usr/lib/cni/bridge wget", &[CLUSTERS])
         .apt("containerd runc containernetworking-plugins wget"),
@@ -173,6 +173,7 @@ const CONDA_ONLY: &[&str] = &[
     "workbench",
     "boot",
     "wheel",
+    "packages",
 ];
 
 impl Need {

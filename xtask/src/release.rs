@@ -1,45 +1,65 @@
-//! `cargo xtask release`: all checks that a release must pass, and one verdict.
+//! `cargo xtask release`: all stages of the tests, those that build and test the files to publish, and one verdict.
 //!
-//! The checks take hours. Each pass is therefore recorded for its commit, and a second run repeats only the others.
-//! That holds for each stage of the tests, too.
+//! The stages take hours. Each commit therefore has a folder with their logs and a record of each pass, and a second
+//! run repeats only the other stages. The verdict is read from that folder, so it covers all runs on the commit.
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 
 use anyhow::{Context, ensure};
 
-use crate::commit;
-use crate::steps::Steps;
-use crate::upgrade::RELEASES;
+use crate::stages::{PREPARATIONS, STAGES};
 use crate::workspace::Workspace;
+use crate::{commit, test};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// One check of a release.
-struct Check {
-    /// The stem of its files.
-    name: String,
-    command: Command,
+/// Flags of `cargo xtask release`.
+#[derive(clap::Args)]
+pub struct Options {
+    /// Run only this stage now, and leave the others for a later run; may be repeated
+    #[arg(long, value_name = "NAME", value_parser = test::stage_names())]
+    stage: Vec<String>,
 }
 
-/// Runs the checks that this commit has not passed yet.
-pub fn run(workspace: &Workspace) -> anyhow::Result<ExitCode> {
+/// What the runs on one commit have shown.
+#[derive(Debug, PartialEq, Eq)]
+enum Verdict {
+    Passed,
+    /// These stages have failed, or were interrupted.
+    Failed(Vec<&'static str>),
+    /// No stage has failed, but these have not run.
+    Open(Vec<&'static str>),
+}
+
+/// Runs the stages that this commit has not passed yet.
+pub fn run(workspace: &Workspace, options: &Options) -> anyhow::Result<ExitCode> {
     let commit = commit::resolve(workspace, "HEAD")?;
     check_tree(workspace)?;
     let folder = workspace.target()?.join("release-checks").join(&commit);
-    fs::create_dir_all(&folder)?;
-    let failed = run_all(checks(workspace, &folder), &folder);
+    let status = tests(workspace, options, &folder).status().context("cannot start cargo")?;
     // A change during the run would have been tested in place of the commit.
     if commit::resolve(workspace, "HEAD")? != commit || check_tree(workspace).is_err() {
         fs::remove_dir_all(&folder)?;
         anyhow::bail!("the clone has changed during the checks, so they say nothing about {commit}");
     }
-    if failed.is_empty() {
-        println!("{VERSION} at {commit} may be released");
-        return Ok(ExitCode::SUCCESS);
+
+    let release = format!("{VERSION} at {commit}");
+    let place = folder.display();
+    match verdict(&folder) {
+        Verdict::Failed(stages) => {
+            println!("{release} must not be released: see the logs of {} in {place}", stages.join(", "));
+        }
+        // A failed build or installation leaves no record, and neither does a need that the machine does not meet.
+        _ if !status.success() => println!("{release} must not be released: see the errors above"),
+        Verdict::Open(stages) => println!("{release} has yet to pass {}", stages.join(", ")),
+        Verdict::Passed => {
+            println!("Its packages and its image are in {place}");
+            println!("{release} may be released");
+            return Ok(ExitCode::SUCCESS);
+        }
     }
-    println!("{VERSION} at {commit} must not be released: see {} in {}", failed.join(", "), folder.display());
     Ok(ExitCode::FAILURE)
 }
 
@@ -60,45 +80,31 @@ fn check_tree(workspace: &Workspace) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn checks(workspace: &Workspace, folder: &Path) -> Vec<Check> {
-    let check = |name: &str, words: &str| {
-        let mut command = workspace.cargo([]);
-        // With `CI`, a test that lacks a program or root fails instead of being skipped.
-        command.args(words.split(' ')).env("CI", "1");
-        Check { name: name.to_owned(), command }
-    };
-    let mut tests = check("tests", "xtask test --full --resume");
-    tests.command.arg(folder);
-    let mut all = vec![tests, check("soak", "xtask soak")];
-    all.extend(RELEASES.map(|old| check(&format!("upgrade-{old}"), &format!("xtask upgrade --from {old}"))));
-    all.push(check("packages", "xtask dist"));
-    all.push(check("image", "xtask image"));
-    all.push(check("sources", "package --workspace --locked"));
-    all
-}
-
-/// Returns the logs of the checks that failed.
-fn run_all(checks: Vec<Check>, folder: &Path) -> Vec<String> {
-    let steps = Steps::new();
-    let mut failed = Vec::new();
-    for Check { name, command } in checks {
-        let log = format!("{name}.log");
-        let mark = folder.join(format!("{name}.passed"));
-        if mark.is_file() {
-            println!("{name:<34}passed before");
-        } else if let Err(error) = steps.step(&name, || run_one(command, &folder.join(&log), &mark)) {
-            eprintln!("{name}: {error:#}");
-            failed.push(log);
+/// Returns the command that runs the chosen stages, or all, and records their passes in `folder`.
+fn tests(workspace: &Workspace, options: &Options, folder: &Path) -> Command {
+    let mut command = workspace.cargo(["xtask", "test", "--resume"]);
+    command.arg(folder).stdin(Stdio::null());
+    // With `CI`, a test that lacks a program or root fails instead of being skipped.
+    command.env("CI", "1");
+    for stage in &STAGES {
+        let is_chosen = options.stage.is_empty() || options.stage.iter().any(|name| name == stage.name);
+        if is_chosen || PREPARATIONS.contains(&stage.name) {
+            command.args(["--stage", stage.name]);
         }
     }
-    failed
+    command
 }
 
-fn run_one(mut command: Command, log: &Path, mark: &Path) -> anyhow::Result<()> {
-    let log = File::create(log)?;
-    let status = command.stdin(Stdio::null()).stderr(log.try_clone()?).stdout(log).status()?;
-    ensure!(status.success(), "{status}");
-    Ok(fs::write(mark, "")?)
+fn verdict(folder: &Path) -> Verdict {
+    let mut left: Vec<&str> = STAGES.iter().map(|stage| stage.name).collect();
+    left.retain(|name| !PREPARATIONS.contains(name));
+    left.retain(|name| !test::record_in(folder, name).is_file());
+    let mut failed = left.clone();
+    failed.retain(|name| test::log_in(folder, name).is_file());
+    if !failed.is_empty() {
+        return Verdict::Failed(failed);
+    }
+    if left.is_empty() { Verdict::Passed } else { Verdict::Open(left) }
 }
 
 #[cfg(test)]
@@ -106,17 +112,33 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failure_stops_no_other_check_and_only_it_is_repeated() {
+    fn a_commit_passes_only_when_each_stage_has_passed() {
         let folder = std::env::temp_dir().join(format!("muster-release-{}", std::process::id()));
         fs::create_dir_all(&folder).unwrap();
-        let run = |programs: [&str; 2]| {
-            let named = ["first", "second"].into_iter().zip(programs);
-            let checks =
-                named.map(|(name, program)| Check { name: name.into(), command: Command::new(program) });
-            run_all(checks.collect(), &folder)
-        };
-        let verdicts = [run(["false", "true"]), run(["false", "false"]), run(["true", "false"])];
+        let start = |stage| fs::write(test::log_in(&folder, stage), "").unwrap();
+        let pass = |stage| fs::write(test::record_in(&folder, stage), "").unwrap();
+        for stage in STAGES.iter().filter(|stage| !["slurm", "soak"].contains(&stage.name)) {
+            start(stage.name);
+            if !PREPARATIONS.contains(&stage.name) {
+                pass(stage.name);
+            }
+        }
+
+        let mut verdicts = vec![verdict(&folder)];
+        start("soak");
+        verdicts.push(verdict(&folder));
+        pass("soak");
+        verdicts.push(verdict(&folder));
+        pass("slurm");
+        verdicts.push(verdict(&folder));
         fs::remove_dir_all(&folder).unwrap();
-        assert_eq!(verdicts, [vec!["first.log"], vec!["first.log"], vec![]]);
+
+        let expected = [
+            Verdict::Open(vec!["slurm", "soak"]),
+            Verdict::Failed(vec!["soak"]),
+            Verdict::Open(vec!["slurm"]),
+            Verdict::Passed,
+        ];
+        assert_eq!(verdicts, expected);
     }
 }

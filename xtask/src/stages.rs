@@ -1,16 +1,19 @@
-//! The stages of `cargo xtask test`. A new stage is one line.
+//! The stages of `cargo xtask test` and `cargo xtask release`. A new stage is one line.
 //!
 //! ```text
-//!  build --+-- unit --- e2e --+-- cluster --- kube-1* --- bench --- pages* ... boot*        tests with deadlines
+//!  build --+-- unit --- e2e --+-- cluster --- kube-1* --- bench --- pages* ... boot* --- soak** --- upgrades**
 //!  tools --+-- kubernetes ----+-- kube-2* --- manual* --- training* --- models* --- slurm* ... wheel*
 //!          +-- add-ons* ------+
-//!          +-- check, mutants*, sim, ...                           use the time that these leave
+//!          +-- check, mutants*, sim, packages**, ...
 //!
-//!  * only with `--full`
+//!  * only with `--full`, and in a release     ** only in a release
 //! ```
 //!
+//! The two long rows have tests with deadlines. The stages of the last row use the time that those leave.
+//!
 //! In a command, `cargo` is the toolchain's, `xtask` is this program, and `nextest` runs tests of the stage `build` by a
-//! profile of `.config/nextest.toml`. All other programs come from that build too.
+//! profile of `.config/nextest.toml`. All other programs come from that build too. Variables may precede the program,
+//! as in a shell. `RESULTS` is the folder with the logs of the run.
 
 /// One command of the test run.
 pub struct Stage {
@@ -29,6 +32,8 @@ pub struct Stage {
 pub const CI_MINUTES: u64 = 35;
 /// The budget of a run with `--full`.
 pub const FULL_MINUTES: u64 = 185;
+/// The budget of a release.
+pub const RELEASE_MINUTES: u64 = 360;
 /// The stage that all runs need.
 pub const BUILD: &str = "build";
 /// The stages that build or install the programs of the other stages.
@@ -59,10 +64,12 @@ pub const FULL_ONLY: [&str; 21] = [
     "site",
     "mutants",
 ];
+/// The stages that only a release runs. They build the files to publish, and test the executable in them.
+pub const RELEASE_ONLY: [&str; 5] = ["packages", "image", "sources", "soak", "upgrades"];
 
 /// Each stage with those that it follows, its niceness, its budget and its command.
 #[rustfmt::skip]
-pub static STAGES: [Stage; 38] = [
+pub static STAGES: [Stage; 43] = [
     stage("tidy",       &[],                      0,  2, "xtask tidy"),
     stage(BUILD,        &[],                      0, 18, "xtask build"),
     stage("tools",      &[],                      5, 20, TOOLS),
@@ -89,7 +96,9 @@ pub static STAGES: [Stage; 38] = [
     stage("volumes",    &["managers"],            0,  4, "kube --no-add-ons --clusters 1 -- nextest --profile volumes"),
     stage("features",   &["volumes"],             0, 15, "kube --no-add-ons --clusters 1 -- nextest --profile features"),
     stage("boot",       &["features"],            0, 50, "terraform/test/run boot servers"),
-    stage("bench",       &["e2e", "kube-1"],       0,  2, "bench all --smoke"),
+    stage("soak",       &["boot", "packages"],    0, 35, "MUSTER_EXE=RESULTS/muster soak"),
+    stage("upgrades",   &["soak"],                0, 35, "MUSTER_EXE=RESULTS/muster xtask upgrade --all"),
+    stage("bench",      &["e2e", "kube-1"],       0,  2, "bench all --smoke"),
     stage("scripts",    &[BUILD],                15,  5, "xtask scripts"),
     stage("console",    &[],                      5,  5, "federation/hub/console/run check"),
     stage("site",       &[],                     15,  5, "xtask docs"),
@@ -101,6 +110,9 @@ pub static STAGES: [Stage; 38] = [
     stage("spread",     &["sim"],                19,  7, "sim --scenario spread-jobs --seeds 20"),
     stage("queues",     &["spread"],             19,  2, "sim --scenario queues --seeds 20"),
     stage("stories",    &["queues"],             19,  2, "sim --scenario all --seeds 60"),
+    stage("packages",   &[BUILD],                19, 90, "xtask dist --out RESULTS"),
+    stage("image",      &["packages"],           19,  5, "xtask image --executable RESULTS/muster --out RESULTS/muster-image.tar"),
+    stage("sources",    &["image"],              19, 90, "cargo package --workspace --locked --target-dir RESULTS/sources"),
 ];
 
 /// Installs the programs that the stage `e2e` uses. A test would install its own, but within its time limit.

@@ -9,7 +9,7 @@ mod process;
 mod summary;
 mod totals;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
@@ -21,6 +21,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use self::summary::Outcome;
 use crate::setup::{self, Missing};
 use crate::stages::{self, BUILD, STAGES, Stage};
+use crate::suite;
 use crate::workspace::Workspace;
 
 /// Flags of `cargo xtask test`.
@@ -33,12 +34,12 @@ pub struct Options {
     #[arg(long, conflicts_with_all = ["stage", "quick"])]
     full: bool,
     /// Run only this stage, after the build; may be repeated
-    #[arg(long, value_name = "NAME", value_parser = PossibleValuesParser::new(STAGES.iter().map(|stage| stage.name)))]
+    #[arg(long, value_name = "NAME", value_parser = stage_names())]
     stage: Vec<String>,
     /// Only install what the stages need of the machine, and list what would be skipped
     #[arg(long)]
     setup_only: bool,
-    /// Record each stage that passes in this folder, and leave out those that it has
+    /// Keep the logs in this folder, record each stage that passes there, and leave out those that have passed
     #[arg(long, value_name = "DIR")]
     resume: Option<PathBuf>,
 }
@@ -51,14 +52,24 @@ impl Options {
         if self.quick {
             return stages::QUICK.contains(&stage);
         }
+        if stages::RELEASE_ONLY.contains(&stage) {
+            return false;
+        }
         self.full || !stages::FULL_ONLY.contains(&stage)
+    }
+
+    fn budget_minutes(&self) -> u64 {
+        if stages::RELEASE_ONLY.iter().any(|stage| self.includes(stage)) {
+            return stages::RELEASE_MINUTES;
+        }
+        if self.full { stages::FULL_MINUTES } else { stages::CI_MINUTES }
     }
 
     /// Returns the file that records a stage's pass. The build and the installations get no record, and so always run:
     /// the other stages need the programs that these provide.
     fn record_of(&self, stage: &str) -> Option<PathBuf> {
         let folder = self.resume.as_ref().filter(|_| !stages::PREPARATIONS.contains(&stage))?;
-        Some(folder.join(format!("stage-{stage}.passed")))
+        Some(record_in(folder, stage))
     }
 
     fn has_passed_before(&self, stage: &str) -> bool {
@@ -73,6 +84,21 @@ impl Options {
         }
         std::fs::write(&record, "").with_context(|| format!("--resume: cannot write {}", record.display()))
     }
+}
+
+/// Returns the parser of the flag `--stage`.
+pub fn stage_names() -> PossibleValuesParser {
+    PossibleValuesParser::new(STAGES.iter().map(|stage| stage.name))
+}
+
+/// Returns the file that exists once a stage has passed.
+pub fn record_in(folder: &Path, stage: &str) -> PathBuf {
+    folder.join(format!("{stage}.passed"))
+}
+
+/// Returns the file with a stage's output.
+pub fn log_in(folder: &Path, stage: &str) -> PathBuf {
+    folder.join(format!("{stage}.log"))
 }
 
 /// Runs the chosen stages.
@@ -100,8 +126,7 @@ pub fn run(workspace: &Workspace, options: &Options) -> anyhow::Result<ExitCode>
 
     stages.retain(|stage| !missing.skips(stage.name));
     let outcomes = run_all(workspace, stages, &missing, options)?;
-    let budget_minutes = if options.full { stages::FULL_MINUTES } else { stages::CI_MINUTES };
-    print!("{}", summary::render(&outcomes, &skips, began.elapsed(), budget_minutes));
+    print!("{}", summary::render(&outcomes, &skips, began.elapsed(), options.budget_minutes()));
     let has_failed = outcomes.iter().any(|outcome| outcome.totals.failed > 0);
     Ok(if has_failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
@@ -153,6 +178,11 @@ fn run_all(
     options: &Options,
 ) -> anyhow::Result<Vec<Outcome>> {
     let began = Instant::now();
+    let results = &match &options.resume {
+        // The stages run in the root of the checkout, which need not be this command's working folder.
+        Some(folder) => std::path::absolute(folder)?,
+        None => suite::folder(workspace)?,
+    };
     let progress = progress_bar(stages.len());
     let mut schedule = Schedule { waiting: stages, running: Vec::new() };
     let mut outcomes = Vec::new();
@@ -162,7 +192,8 @@ fn run_all(
             while let Some(stage) = schedule.start_next() {
                 progress.suspend(|| println!("-- {} starts: {}", stage.name, stage.command));
                 let sender = sender.clone();
-                scope.spawn(move || sender.send(process::run(workspace, stage, missing, began.elapsed())));
+                let start = began.elapsed();
+                scope.spawn(move || sender.send(process::run(workspace, stage, missing, results, start)));
             }
             if schedule.running.is_empty() {
                 progress.finish_and_clear();
@@ -189,6 +220,8 @@ fn progress_bar(stages: usize) -> ProgressBar {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     fn start_all(schedule: &mut Schedule) -> Vec<&'static str> {
@@ -197,14 +230,13 @@ mod tests {
 
     fn schedule_of(names: &[&str]) -> Schedule {
         let stage = names.iter().map(ToString::to_string).collect();
-        let options =
-            Options { quick: false, full: names.is_empty(), stage, setup_only: false, resume: None };
+        let options = Options { quick: false, full: false, stage, setup_only: false, resume: None };
         Schedule { waiting: chosen(&options), running: Vec::new() }
     }
 
     #[test]
     fn every_stage_runs_once_after_those_that_it_follows() {
-        let mut schedule = schedule_of(&[]);
+        let mut schedule = schedule_of(&STAGES.each_ref().map(|stage| stage.name));
         let mut ended = Vec::new();
         start_all(&mut schedule);
         while let Some(name) = schedule.running.pop() {
@@ -217,10 +249,13 @@ mod tests {
     }
 
     #[test]
-    fn ci_leaves_out_exactly_the_stages_of_a_full_run() {
-        let ci = Options { quick: false, full: false, stage: Vec::new(), setup_only: false, resume: None };
-        let left_out = STAGES.iter().map(|stage| stage.name).filter(|name| !ci.includes(name));
-        assert_eq!(left_out.collect::<Vec<_>>(), stages::FULL_ONLY);
+    fn ci_and_a_full_run_leave_out_exactly_the_listed_stages() {
+        let left_out = |full| -> BTreeSet<&str> {
+            let options = Options { quick: false, full, stage: Vec::new(), setup_only: false, resume: None };
+            STAGES.iter().map(|stage| stage.name).filter(|name| !options.includes(name)).collect()
+        };
+        assert_eq!(left_out(true), stages::RELEASE_ONLY.into());
+        assert_eq!(&left_out(false) - &left_out(true), stages::FULL_ONLY.into());
     }
 
     #[test]

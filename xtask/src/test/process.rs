@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::fs::File;
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -15,9 +16,15 @@ use crate::workspace::Workspace;
 use crate::{program, suite};
 
 /// Runs a stage that starts `start` after the whole run. A stage that cannot start has failed.
-pub fn run(workspace: &Workspace, stage: &'static Stage, missing: &Missing, start: Duration) -> Outcome {
+pub fn run(
+    workspace: &Workspace,
+    stage: &'static Stage,
+    missing: &Missing,
+    results: &Path,
+    start: Duration,
+) -> Outcome {
     let began = Instant::now();
-    let (output, has_passed) = match execute(workspace, stage, missing) {
+    let (output, has_passed) = match execute(workspace, stage, missing, results) {
         Ok(ended) => ended,
         Err(error) => (format!("error: {error:#}\n"), false),
     };
@@ -26,12 +33,23 @@ pub fn run(workspace: &Workspace, stage: &'static Stage, missing: &Missing, star
 }
 
 /// Returns the command's output, and whether it passed.
-fn execute(workspace: &Workspace, stage: &Stage, missing: &Missing) -> anyhow::Result<(String, bool)> {
-    let path = suite::folder(workspace)?.join(format!("{}.log", stage.name));
+fn execute(
+    workspace: &Workspace,
+    stage: &Stage,
+    missing: &Missing,
+    results: &Path,
+) -> anyhow::Result<(String, bool)> {
+    let path = super::log_in(results, stage.name);
     let log = File::create(&path).with_context(|| format!("cannot write {}", path.display()))?;
 
     let mut command = Command::new("nice");
-    command.args(["-n", &stage.nice.to_string()]).args(words(workspace, stage.command)?);
+    command.args(["-n", &stage.nice.to_string()]);
+    let mut typed = stage.command.split(' ').peekable();
+    while let Some((name, value)) = typed.peek().and_then(|word| word.split_once('=')) {
+        command.env(name, with_results(value, results));
+        typed.next();
+    }
+    command.args(words(workspace, typed, results)?);
     // Only nextest takes a filter. A benchmark notices a missing program itself.
     if stage.command.contains("nextest")
         && let Some(filter) = missing.filter(stage.name)
@@ -57,13 +75,17 @@ fn environment(command: &str) -> &'static [(&'static str, &'static str)] {
     }
 }
 
-/// Splits a stage's command, and replaces the names of programs by their paths.
-fn words(workspace: &Workspace, command: &str) -> anyhow::Result<Vec<OsString>> {
+/// Replaces the names of programs and of the results' folder by their paths.
+fn words<'a>(
+    workspace: &Workspace,
+    typed: impl Iterator<Item = &'a str>,
+    results: &Path,
+) -> anyhow::Result<Vec<OsString>> {
     let mut words = Vec::new();
     let mut is_program = true;
-    for word in command.split(' ') {
+    for word in typed {
         match word {
-            _ if !is_program => words.push(word.into()),
+            _ if !is_program => words.push(with_results(word, results)),
             // The running executable, even if a build has replaced it on disk.
             "xtask" => words.push(format!("/proc/{}/exe", std::process::id()).into()),
             script if script.contains('/') => words.push(workspace.root().join(script).into()),
@@ -74,4 +96,12 @@ fn words(workspace: &Workspace, command: &str) -> anyhow::Result<Vec<OsString>> 
         is_program = word == "--";
     }
     Ok(words)
+}
+
+/// Replaces `RESULTS` at the start of a word.
+fn with_results(word: &str, results: &Path) -> OsString {
+    let Some(rest) = word.strip_prefix("RESULTS") else { return word.into() };
+    let mut path = results.as_os_str().to_owned();
+    path.push(rest);
+    path
 }
