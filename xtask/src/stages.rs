@@ -112,6 +112,7 @@ pub static STAGES: [Stage; 43] = [
     stage("stories",    &["queues"],             19,  2, "sim --scenario all --seeds 60"),
     stage("packages",   &[BUILD],                19, 90, "xtask dist --out RESULTS"),
     stage("image",      &["packages"],           19,  5, "xtask image --executable RESULTS/muster --out RESULTS/muster-image.tar"),
+    // Its builds get a folder of their own, so that they neither hold cargo's lock nor replace the programs of the tests.
     stage("sources",    &["image"],              19, 90, "cargo package --workspace --locked --target-dir RESULTS/sources"),
 ];
 
