@@ -37,7 +37,7 @@ pub static NEEDS: &[Need] = &[
     need("Go 1.27", "go -C e2e/kube/hey list -m", &[INSTALLERS, SESSIONS, CLUSTERS])
         .conda("go-nocgo=1 go"),
     // The version is that of `.python-version`, because Ray has no build for 3.15 yet.
-    need("Python 3.14", "has python3 && python3.14 -c 'import ensurepip'", &[&["scripts"], INSTALLERS, SESSIONS, CLUSTERS])
+    need("Python 3.14", "has python3 && python3.14 -c 'import ensurepip'", &[&["scripts", RAY_SUBMITTER], INSTALLERS, SESSIONS, CLUSTERS])
         .conda("python=3.14 python3 python3.14"),
     need("Node.js 26", "has npm && [ $(node -p 'process.versions.node.split(`.`)[0]') -ge 26 ]", &[&["console", "e2e security::oidc::"], BROWSER])
         .conda("nodejs=26 node npm"),
@@ -76,6 +76,7 @@ pub static NEEDS: &[Need] = &[
 
 const IMAGES: &str = "e2e images::";
 const PROTECTIONS: &str = "unit protections::";
+const RAY_SUBMITTER: &str = "unit kinds::work::ray_job::submitter_tests::entrypoints_run";
 const MANUAL: &str = "e2e manual::documented_commands";
 const BROWSER: &[&str] = &["e2e console_pages::", "bench console-pages", "pages", "workbench", "models"];
 /// The stages that run `e2e/kube/build`.

@@ -8,6 +8,7 @@
 
 mod as_job_set;
 mod default;
+mod entrypoint;
 mod environment;
 mod show;
 mod submitter;

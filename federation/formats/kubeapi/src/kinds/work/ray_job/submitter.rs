@@ -5,6 +5,7 @@
 
 use serde_json::{Map, Value, json};
 
+use super::entrypoint::{Passing, quoted};
 use super::environment::{ADDRESS, CLUSTER, shell, who_is_head, write_variables};
 use crate::kinds::fields::at::{objects_in, set_default};
 use crate::kinds::work::as_job_set::from_label;
@@ -121,68 +122,9 @@ fn submission(spec: &Map<String, Value>) -> String {
             Some(value) => submit.push_str(&format!(" --{option} {}", quoted(&value.to_string()))),
         }
     }
-    let words = words(text("entrypoint").unwrap_or_default().trim());
+    let Passing { preparation, arguments } = Passing::of(text("entrypoint").unwrap_or_default().trim());
     format!(
         "trap 'exit 143' TERM\nrun() {{ \"$@\" & wait $!; }}\nready() {{ {WAIT_FOR_HEAD}; }}\n\
-         submit() {{ ready; {submit} -- {words}; }}\n{FOLLOW}"
+         {preparation}submit() {{ ready; {submit} -- {arguments}; }}\n{FOLLOW}"
     )
-}
-
-/// Returns shell-quoted arguments from which `ray job submit` rebuilds this command line.
-///
-/// Ray joins arguments like Python's `subprocess.list2cmdline`: single spaces between them, double quotes around those
-/// with spaces, and a backslash before each double quote. A line that survives this is passed word by word. Any other
-/// line is passed as one argument to `sh -c`.
-fn words(line: &str) -> String {
-    let is_kept = !line.contains(['"', '\t']) && !line.contains("  ");
-    let words: Vec<String> = match is_kept {
-        true => line.split(' ').map(str::to_owned).collect(),
-        false => vec!["sh".to_owned(), "-c".to_owned(), in_double_quotes(line)],
-    };
-    words.iter().map(|word| unexpanded(&word_of_shell(word))).collect::<Vec<_>>().join(" ")
-}
-
-/// Escapes `line` so that a shell reads it unchanged after Ray has put it in double quotes. Ray doubles backslashes
-/// before a double quote and at the end. This escapes the other backslashes and the characters that are special in
-/// double quotes.
-fn in_double_quotes(line: &str) -> String {
-    // Ray quotes only words with blanks.
-    let mut text = if line.contains([' ', '\t']) { String::new() } else { " ".to_owned() };
-    let mut backslashes = 0;
-    for character in line.chars() {
-        if character == '\\' {
-            backslashes += 1;
-            continue;
-        }
-        let is_special = matches!(character, '$' | '`');
-        let count = if character == '"' { backslashes } else { 2 * backslashes + usize::from(is_special) };
-        text.extend(std::iter::repeat_n('\\', count).chain([character]));
-        backslashes = 0;
-    }
-    text.extend(std::iter::repeat_n('\\', backslashes));
-    text
-}
-
-/// Protects `$$`, which container arguments treat as an escaped `$`. `$(NAME)` and `$$(NAME)` keep their usual meaning.
-fn unexpanded(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    let mut rest = text;
-    while let Some(position) = rest.find("$$") {
-        let (before, after) = (&rest[..position], &rest[position + 2..]);
-        out.push_str(before);
-        out.push_str(if after.starts_with('(') { "$$" } else { "$$$$" });
-        rest = after;
-    }
-    out + rest
-}
-
-/// Returns the text as one shell word, quoted only if necessary.
-fn word_of_shell(text: &str) -> String {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-+./:=,@%".contains(&byte);
-    if !text.is_empty() && text.bytes().all(is_plain) { text.to_owned() } else { quoted(text) }
-}
-
-/// Quotes the text as one shell word.
-fn quoted(text: &str) -> String {
-    format!("'{}'", text.replace('\'', "'\\''"))
 }

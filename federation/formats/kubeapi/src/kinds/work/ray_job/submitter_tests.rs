@@ -1,5 +1,7 @@
 //! Tests of the command that reaches Ray, and of the handling of the submitter's exit.
 
+use std::process::Command;
+
 use muster_model::{ChildSet, ContainerExit, FailureAction, PodFailure};
 use serde_json::{Value, json};
 
@@ -13,63 +15,66 @@ fn with(from: &str, to: &str) -> String {
     RAY_JOB.replacen(from, to, 1)
 }
 
-/// Rebuilds the command line that Ray runs from the arguments of `ray job submit`. Handles only the syntax that these
-/// tests use.
-fn line_at_ray(words: &str) -> String {
-    let mut all = vec![String::new()];
-    let mut is_quoted = false;
-    // Container arguments escape `$` as `$$`.
-    let text = words.replace("$$", "$");
-    let mut characters = text.chars();
-    while let Some(character) = characters.next() {
-        let word = all.last_mut().expect("there is one");
-        match character {
-            '\'' => is_quoted = !is_quoted,
-            '\\' if !is_quoted => word.extend(characters.next()),
-            ' ' if !is_quoted => all.push(String::new()),
-            other => word.push(other),
-        }
-    }
-    // Python's `subprocess.list2cmdline`, without its handling of backslashes.
-    let quoted = |word: &String| {
-        let escaped = word.replace('"', "\\\"");
-        if word.contains([' ', '\t']) || word.is_empty() { format!("\"{escaped}\"") } else { escaped }
-    };
-    all.iter().map(quoted).collect::<Vec<_>>().join(" ")
+/// The functions with which releases of Ray join the arguments of `ray job submit`.
+const JOINS: [&str; 2] = ["subprocess.list2cmdline", "shlex.join"];
+
+/// A head that is ready, and that runs a submitted job as Ray does.
+const RAY: &str = r#"python3() { true; }
+ray() {
+    [ "$2" = submit ] || return 0
+    until [ "$1" = -- ]; do shift; done
+    command python3 -c "import shlex, subprocess, sys; sys.exit(subprocess.call($JOIN(sys.argv[2:]), shell=True))" "$@"
+}
+"#;
+
+/// Returns what a command prints, and whether it succeeds.
+fn outcome(command: &mut Command) -> (String, bool) {
+    let output = command.output().expect("it starts");
+    (String::from_utf8_lossy(&output.stdout).into_owned(), output.status.success())
 }
 
-fn submitted(entrypoint: &str) -> String {
+/// Runs the submitter's script, in a container that has the variable `RUN`.
+fn submit(entrypoint: &str, join: &str) -> (String, bool) {
     let mut job = decoded(&KIND, RAY_JOB);
     job["spec"]["entrypoint"] = json!(entrypoint);
     (KIND.resource.default)(&mut job);
-    let command = &job["spec"]["submitterPodTemplate"]["spec"]["containers"][0]["args"][0];
-    let words = command.as_str().and_then(|text| text.split_once(" -- ")?.1.split_once("; }\n"));
-    line_at_ray(words.expect("it is submitted").0)
+    let argument = &job["spec"]["submitterPodTemplate"]["spec"]["containers"][0]["args"][0];
+    let script = argument.as_str().expect("a script").replace("$(RUN)", "seventh").replace("$$", "$");
+    outcome(Command::new("bash").arg("-c").arg(format!("{RAY}{script}")).env("JOIN", join))
 }
 
 #[test]
-fn all_of_the_entrypoint_reaches_ray() {
+fn entrypoints_run_as_in_a_shell_with_each_release_of_ray() {
     for line in [
-        "python tune.py --trials 8",
-        "prepare && train",
-        "prepare; train || echo $HOME $$ > /tmp/x | cat &",
-        "sh -c 'true && false'",
-        "first\nsecond",
+        "RATE=0.1 printenv RATE",
+        "echo prepared && false",
+        "echo hidden >/dev/null; echo 'a  b' \"c & d\" größe | cat",
+        "pwd;pwd",
+        "echo first\necho second # remark",
+        "A=1; echo $A \"${A}\" '$A' `echo 2` $(echo 3) && [ $$ -gt 1 ]",
+        r#"printf '%s|' '\n' "\\" \" '\0044' '\c' a\ b 100%; exit 3"#,
+        "cat; read -r rest; echo \"[$rest]\"\ncat <<END\n$((1 + 1)) & 'so'\nEND",
     ] {
-        assert_eq!(submitted(line), line);
+        let expected = outcome(Command::new("sh").args(["-c", line]));
+        assert_ne!(expected.0, "", "{line}");
+        for join in JOINS {
+            assert_eq!(submit(line, join), expected, "{line} with {join}");
+        }
     }
 }
 
 #[test]
-fn what_ray_would_change_is_for_a_shell_of_its_own() {
-    for (line, want) in [
-        (r#"python -c "print(1)""#, r#"sh -c "python -c \"print(1)\"""#),
-        ("A=1;echo  $A", r#"sh -c "A=1;echo  \$A""#),
-        // Ray quotes only words with blanks.
-        (r#""run";true"#, r#"sh -c " \"run\";true""#),
-    ] {
-        assert_eq!(submitted(line), want);
+fn entrypoints_run_with_the_variables_of_the_submitter() {
+    for join in JOINS {
+        assert_eq!(submit("echo runs/$(RUN)", join), ("runs/seventh\n".to_owned(), true), "{join}");
     }
+}
+
+#[cfg(debug_assertions)]
+#[test]
+fn mutants_of_the_entrypoint_are_caught() {
+    let test: fn() = entrypoints_run_as_in_a_shell_with_each_release_of_ray;
+    muster_model::mutants::assert_each_is_caught(&[("ray_gets_operators_as_words", test)]);
 }
 
 #[test]
