@@ -1,4 +1,4 @@
-//! Passes a RayJob's entrypoint through `ray job submit`, so that the head's shell runs it as it was written.
+//! Passes a RayJob's entrypoint through `ray job submit`, so that Bash on the head runs it as it was written.
 //!
 //! That command takes a list of arguments, and joins them into one line for the shell. How it quotes them depends on the
 //! Ray in the user's image, which the hub does not know. Ray 2.52 puts double quotes around arguments with blanks
@@ -7,6 +7,9 @@
 //!
 //! - a plain word, which neither of them quotes;
 //! - a text with a blank, but without `$`, backticks and backslashes other than those before a digit.
+//!
+//! Entrypoints are written for Bash, with which KubeRay reads them. Ray's own shell is `sh`, and where that is dash,
+//! `train &> log` would start the program in the background and succeed at once.
 
 use muster_model::mutant;
 
@@ -16,7 +19,8 @@ use muster_model::mutant;
 /// shell read the whole entrypoint before it starts, so that no command can take the rest as its input.
 const ENCODE: &str = r#"for code in 134 044 047 140; do printf -v sign "\\$code"; line=${line//"$sign"/"\\0$code"}; done
 line="printf %b '{ $line
-} </dev/null' | sh"
+
+} </dev/null' | /bin/bash"
 "#;
 
 /// The parts of the submitter's Bash script that pass the entrypoint.
@@ -38,7 +42,7 @@ impl Passing {
             return unprepared(line.split(' ').map(quoted).collect::<Vec<_>>().join(" "));
         }
         if line.contains(' ') && !line.contains(['$', '`', '\\']) {
-            return unprepared(format!("sh -c {}", quoted(line)));
+            return unprepared(format!("/bin/bash -c {}", quoted(line)));
         }
         // The submitter encodes the line itself, because its `$(NAME)` references are replaced only when the pod starts.
         let preparation = format!("line={}\n{ENCODE}", unexpanded(&quoted(line)));
@@ -56,11 +60,22 @@ fn is_plain(word: &str) -> bool {
 fn unexpanded(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
-    while let Some(position) = rest.find("$$") {
-        let (before, after) = (&rest[..position], &rest[position + 2..]);
+    while let Some((before, after)) = rest.split_once('$') {
         out.push_str(before);
-        out.push_str(if after.starts_with('(') { "$$" } else { "$$$$" });
         rest = after;
+        if let Some(after) = rest.strip_prefix('$') {
+            out.push_str(if after.starts_with('(') { "$$" } else { "$$$$" });
+            rest = after;
+            continue;
+        }
+        out.push('$');
+        // Kubernetes reads all up to the next parenthesis as a name, and leaves it alone if no variable has that name.
+        if rest.starts_with('(')
+            && let Some(end) = rest.find(')')
+        {
+            out.push_str(&rest[..end]);
+            rest = &rest[end..];
+        }
     }
     out + rest
 }

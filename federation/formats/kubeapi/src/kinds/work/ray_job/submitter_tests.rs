@@ -6,6 +6,7 @@ use muster_model::{ChildSet, ContainerExit, FailureAction, PodFailure};
 use serde_json::{Value, json};
 
 use super::KIND;
+use super::entrypoint::Passing;
 use crate::kinds::admit;
 use crate::kinds::samples::{RAY_JOB, decoded, lines, object};
 use crate::kinds::stored::render;
@@ -50,12 +51,14 @@ fn entrypoints_run_as_in_a_shell_with_each_release_of_ray() {
         "echo prepared && false",
         "echo hidden >/dev/null; echo 'a  b' \"c & d\" größe | cat",
         "pwd;pwd",
+        "echo {1..3}; false &>/dev/null",
+        "[[ $HOME ]] && echo $HOME; false &>/dev/null",
         "echo first\necho second # remark",
         "A=1; echo $A \"${A}\" '$A' `echo 2` $(echo 3) && [ $$ -gt 1 ]",
         r#"printf '%s|' '\n' "\\" \" '\0044' '\c' a\ b 100%; exit 3"#,
         "cat; read -r rest; echo \"[$rest]\"\ncat <<END\n$((1 + 1)) & 'so'\nEND",
     ] {
-        let expected = outcome(Command::new("sh").args(["-c", line]));
+        let expected = outcome(Command::new("bash").args(["-c", line]));
         assert_ne!(expected.0, "", "{line}");
         for join in JOINS {
             assert_eq!(submit(line, join), expected, "{line} with {join}");
@@ -68,6 +71,12 @@ fn entrypoints_run_with_the_variables_of_the_submitter() {
     for join in JOINS {
         assert_eq!(submit("echo runs/$(RUN)", join), ("runs/seventh\n".to_owned(), true), "{join}");
     }
+}
+
+#[test]
+fn two_dollar_signs_are_escaped_only_where_kubernetes_would_join_them() {
+    let script = Passing::of("echo $$ $(echo $$) $$(RUN)").preparation;
+    assert_eq!(script.lines().next(), Some("line='echo $$$$ $(echo $$) $$(RUN)'"));
 }
 
 #[cfg(debug_assertions)]
