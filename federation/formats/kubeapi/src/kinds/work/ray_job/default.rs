@@ -19,9 +19,10 @@ const OWN_COMMAND: &str = "ray.io/overwrite-container-cmd";
 /// The variable that holds Ray's start command.
 const START: &str = "KUBERAY_GEN_RAY_START_CMD";
 const PORT: &str = "6379";
+const DASHBOARD_PORT: &str = "8265";
 const DASHBOARD: &str = "include-dashboard";
 /// Options of `ray start` that take `true` or `false` as their value. Other such parameters are flags.
-const WITH_VALUE: [&str; 2] = [DASHBOARD, "log-color"];
+const WITH_VALUE: [&str; 3] = [DASHBOARD, "include-log-monitor", "log-color"];
 /// The volume that is mounted at `/dev/shm`, where Ray keeps its objects: containers have 64 MiB there otherwise.
 const SHARED_MEMORY: &str = "ray-shared-memory";
 const SHARED_MEMORY_PATH: &str = "/dev/shm";
@@ -43,9 +44,11 @@ pub(super) fn default(object: &mut Value) {
     let mode = cluster.get("authOptions").and_then(|options| options.get("mode")).and_then(Value::as_str);
     let mode = mode.unwrap_or("token").to_owned();
     let mut port = PORT.to_owned();
+    let mut dashboard_port = DASHBOARD_PORT.to_owned();
     let mut image = None;
     if let Some(head) = cluster.get_mut("headGroupSpec").and_then(Value::as_object_mut) {
         port = parameters(head).remove("port").unwrap_or(port);
+        dashboard_port = parameters(head).remove("dashboard-port").unwrap_or(dashboard_port);
         node(head, &Node { is_head: true, port: &port, mode: &mode, own_command, needs_dashboard });
         image = first_container(head).and_then(|container| container.get("image").cloned());
     }
@@ -53,7 +56,7 @@ pub(super) fn default(object: &mut Value) {
         set_default(worker, "numOfHosts", 1);
         node(worker, &Node { is_head: false, port: &port, mode: &mode, own_command, needs_dashboard: false });
     }
-    submitter(spec, &image.unwrap_or_default(), &mode);
+    submitter(spec, &image.unwrap_or_default(), &mode, &dashboard_port);
 }
 
 /// Settings for the pods of one group.

@@ -14,7 +14,6 @@ use crate::kinds::work::as_job_set::from_label;
 const CONTAINER: &str = "ray-job-submitter";
 /// The variable that holds the job's submission id in Ray.
 const JOB_ID: &str = "RAY_JOB_SUBMISSION_ID";
-const DASHBOARD_PORT: &str = "8265";
 /// Waits for the head. Every generated submitter command contains this text, including those of older versions.
 const WAIT_FOR_HEAD: &str = "until python3 -c \"import urllib.request as r; r.urlopen('$RAY_ADDRESS/api/gcs_healthz', timeout=2)\" \
     >/dev/null 2>&1; do sleep 1; done";
@@ -61,7 +60,7 @@ pub(super) fn with_restrictions(spec: &Value) -> Value {
 }
 
 /// Applies defaults to the submitter pod, which is used regardless of `submissionMode`.
-pub(super) fn submitter(spec: &mut Map<String, Value>, image: &Value, mode: &str) {
+pub(super) fn submitter(spec: &mut Map<String, Value>, image: &Value, mode: &str, dashboard_port: &str) {
     let command = submission(spec);
     let mut default = json!({"name": CONTAINER, "image": image, "resources": {
         "requests": {"cpu": "500m", "memory": "200Mi"}, "limits": {"cpu": "1", "memory": "1Gi"}}});
@@ -71,7 +70,7 @@ pub(super) fn submitter(spec: &mut Map<String, Value>, image: &Value, mode: &str
     let mut pod = json!({"containers": [default]});
     inherit(&mut pod, head);
     set_default(spec, "submitterPodTemplate", json!({"spec": pod}));
-    let dashboard = format!("{ADDRESS}:{DASHBOARD_PORT}");
+    let dashboard = format!("{ADDRESS}:{dashboard_port}");
     let id = spec.get("jobId").and_then(Value::as_str).filter(|id| !id.is_empty());
     let mut variables = who_is_head(mode);
     variables.extend([

@@ -87,6 +87,14 @@ fn mutants_of_the_entrypoint_are_caught() {
 }
 
 #[test]
+fn the_submitter_calls_the_port_on_which_the_head_listens() {
+    let mut job = decoded(&KIND, &with("rayStartParams: {}", "rayStartParams: {dashboard-port: '8266'}"));
+    (KIND.resource.default)(&mut job);
+    let variables = job["spec"]["submitterPodTemplate"]["spec"]["containers"][0]["env"].to_string();
+    assert_eq!(variables.matches(":8266").count(), 2, "{variables}");
+}
+
+#[test]
 fn a_lost_submitter_is_replaced_and_a_failed_job_is_not_followed_again() {
     let submitter = |text: &str| -> ChildSet {
         let object = object(&KIND, text);

@@ -128,8 +128,7 @@ fn a_changed_copy_of_what_is_shown_runs_what_it_says() {
 #[test]
 fn true_and_false_are_flags_unless_the_option_takes_them() {
     let mut job = value(RAY_JOB);
-    let parameters =
-        json!({"include-dashboard": "false", "log-color": "true", "no-monitor": "true", "x": "false"});
+    let parameters = json!({"include-dashboard": "false", "include-log-monitor": "false", "log-color": "true", "no-monitor": "true", "x": "false"});
     let groups = ["/spec/rayClusterSpec/headGroupSpec", "/spec/rayClusterSpec/workerGroupSpecs/0"];
     for group in groups {
         job.pointer_mut(group).unwrap()["rayStartParams"] = parameters.clone();
@@ -144,7 +143,10 @@ fn true_and_false_are_flags_unless_the_option_takes_them() {
     });
     assert_eq!(
         options,
-        ["--include-dashboard=false --log-color=true --no-monitor", "--log-color=true --no-monitor"]
+        [
+            "--include-dashboard=false --include-log-monitor=false --log-color=true --no-monitor",
+            "--include-log-monitor=false --log-color=true --no-monitor"
+        ]
     );
 }
 
