@@ -42,7 +42,7 @@ pub(crate) static KIND: StoredKind = StoredKind {
     },
     read: |object| {
         let mut reading = as_job_set::as_job_set(object).read()?;
-        reading.warnings.extend(validate::warning(object).map(Into::into));
+        reading.warnings.extend(validate::warnings(object).into_iter().map(Into::into));
         Ok(reading)
     },
     show: show::show,

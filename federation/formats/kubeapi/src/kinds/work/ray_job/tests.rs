@@ -244,6 +244,26 @@ fn warnings_name_the_fields_of_the_file() {
 }
 
 #[test]
+fn fields_that_only_kuberay_acts_on_get_a_warning() {
+    let mut job = decoded(&KIND, RAY_JOB);
+    let cluster = &mut job["spec"]["rayClusterSpec"];
+    cluster["tlsOptions"] = json!({"enabled": true});
+    cluster["authOptions"] = json!({"secretName": "ray", "enableK8sTokenAuth": false});
+    cluster["headGroupSpec"]["labels"] = json!({});
+    cluster["workerGroupSpecs"][0]["resources"] = json!({"custom": "1"});
+    job["spec"]["submitterPodTemplate"] =
+        json!({"spec": {"containers": [{"name": "s", "image": "i", "command": ["submit"]}]}});
+    let admitted = admit(&KIND, job, None).expect("it follows the rules");
+    let mut warnings: Vec<String> = admitted.warnings.iter().map(ToString::to_string).collect();
+    warnings.retain(|warning| !warning.contains(".image"));
+    expect![[r#"
+        spec.rayClusterSpec.tlsOptions has no effect: Ray's traffic is not encrypted
+        spec.rayClusterSpec.authOptions.secretName has no effect: the token is the job's uid
+        spec.rayClusterSpec.workerGroupSpecs[0].resources has no effect: set them in rayStartParams
+        spec.submitterPodTemplate has its own command, whose exit ends the job and decides its success: let it wait for Ray's job and fail with it, or remove the command"#]].assert_eq(&warnings.join("\n"));
+}
+
+#[test]
 fn what_runs_may_be_held_and_is_otherwise_as_it_was() {
     let old = value(RAY_JOB);
     let change =

@@ -1,10 +1,10 @@
 //! Validates RayJobs: first by the rules of the CRD and operator, then the resulting pods.
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use super::as_job_set::{as_job_set, hosts};
 use super::default::default;
-use super::submitter::with_restrictions;
+use super::submitter::{submits_by_itself, with_restrictions};
 use crate::field::FieldError;
 use crate::kinds::fields::at::At;
 
@@ -13,12 +13,52 @@ const MUTABLE: [&str; 4] =
     ["suspend", "shutdownAfterJobFinishes", "ttlSecondsAfterFinished", "deletionStrategy"];
 
 const AUTOSCALING: &str = "enableInTreeAutoscaling";
+/// Fields of the Ray cluster that KubeRay acts on and the hub does not, each with the consequence.
+const IGNORED: [(&str, &str); 6] = [
+    (AUTOSCALING, "each worker group keeps its replicas"),
+    ("tlsOptions", "Ray's traffic is not encrypted"),
+    ("networkPolicy", "no NetworkPolicy is created"),
+    ("gcsFaultToleranceOptions", "a failed head ends the attempt"),
+    ("authOptions.secretName", "the token is the job's uid"),
+    ("authOptions.enableK8sTokenAuth", "the token is the job's uid"),
+];
+/// The same for the fields of the head's group and of each group of workers.
+const IGNORED_IN_GROUPS: [(&str, &str); 3] = [
+    ("resources", "set them in rayStartParams"),
+    ("labels", "set them in rayStartParams"),
+    ("suspend", "the group runs; remove it instead"),
+];
 
-/// Returns the warning for a RayJob that asks for the autoscaler.
-pub(super) fn warning(object: &Value) -> Option<String> {
-    (object["spec"]["rayClusterSpec"][AUTOSCALING] == true).then(|| {
-        format!("spec.rayClusterSpec.{AUTOSCALING} has no effect: each worker group keeps its replicas")
-    })
+/// Returns a warning for each place where the job would behave differently under KubeRay.
+pub(super) fn warnings(object: &Value) -> Vec<String> {
+    let spec = &object["spec"];
+    let cluster = &spec["rayClusterSpec"];
+    let mut warnings = ignored(cluster, "", &IGNORED);
+    warnings.extend(ignored(&cluster["headGroupSpec"], ".headGroupSpec", &IGNORED_IN_GROUPS));
+    for (index, group) in cluster["workerGroupSpecs"].as_array().into_iter().flatten().enumerate() {
+        warnings.extend(ignored(group, &format!(".workerGroupSpecs[{index}]"), &IGNORED_IN_GROUPS));
+    }
+    if !submits_by_itself(&spec["submitterPodTemplate"]) {
+        warnings.push(
+            "spec.submitterPodTemplate has its own command, whose exit ends the job and decides its success: \
+             let it wait for Ray's job and fail with it, or remove the command"
+                .to_owned(),
+        );
+    }
+    warnings
+}
+
+/// Returns the warnings for those of the fields that are set in `part`, which is at `path` in the Ray cluster.
+fn ignored(part: &Value, path: &str, fields: &[(&str, &str)]) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for (field, consequence) in fields {
+        let value = field.split('.').fold(part, |value, name| &value[name]);
+        let is_empty = value.as_object().is_some_and(Map::is_empty);
+        if !value.is_null() && *value != false && !is_empty {
+            warnings.push(format!("spec.rayClusterSpec{path}.{field} has no effect: {consequence}"));
+        }
+    }
+    warnings
 }
 
 /// Validates a RayJob on create or update.
