@@ -23,7 +23,7 @@ pub struct Options {
     stage: Vec<String>,
 }
 
-/// What the runs on one commit have shown.
+/// The combined result of all runs on one commit.
 #[derive(Debug, PartialEq, Eq)]
 enum Verdict {
     Passed,

@@ -28,7 +28,7 @@ ray() {
 }
 "#;
 
-/// Returns what a command prints, and whether it succeeds.
+/// Runs a command, and returns its output and its success.
 fn outcome(command: &mut Command) -> (String, bool) {
     let output = command.output().expect("it starts");
     (String::from_utf8_lossy(&output.stdout).into_owned(), output.status.success())
