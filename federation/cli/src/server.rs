@@ -1,20 +1,14 @@
 //! The commands that contain a part of the hub or the agent. A client-only build has `left_out` in their place.
 
 use std::process::ExitCode;
-use std::time::Duration;
 
 use clap::Subcommand;
-use tokio::runtime::Builder;
 
-use crate::runtime::{block_on, block_on_with};
+use crate::runtime::block_on;
 use crate::verbs::fleet::replay::simulate;
 use crate::verbs::fleet::{doctor, import};
 use crate::verbs::operate::{backup, inspect, restore};
 use crate::{agent, controller, guard, install, up};
-
-/// How long a replica's blocking thread waits for more work. Idle threads take tasks in turn, so with Tokio's 10 s a
-/// trickle of reads keeps all threads of a burst alive, and the allocator holds a few MiB for each.
-const IDLE_THREAD_TIME: Duration = Duration::from_millis(200);
 
 #[derive(Subcommand)]
 pub enum ServerCommand {
@@ -74,11 +68,7 @@ pub fn run(command: ServerCommand, commit: Option<&'static str>) -> anyhow::Resu
         ServerCommand::Fence(args) => Ok(agent::fence(args)),
         ServerCommand::PodFiles { args } => muster_backend_kubernetes::run_files_helper(&args),
         ServerCommand::Launcher { args } => Ok(muster_launcher::run(&args)),
-        ServerCommand::Controller(args) => {
-            let mut builder = Builder::new_multi_thread();
-            builder.thread_keep_alive(IDLE_THREAD_TIME);
-            block_on_with(builder, controller::run(args))
-        }
+        ServerCommand::Controller(args) => block_on(controller::run(args)),
         ServerCommand::Agent(args) => {
             // Disable huge pages until the member's backend is known.
             muster_member_agent::huge_pages(false);
