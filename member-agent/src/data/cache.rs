@@ -16,6 +16,8 @@ use super::room::{Room, SPARE_BYTES};
 const LIST_FILE: &str = ".cache.json";
 /// The most unneeded copies of jobs' outputs. Every scan and every report has all of them.
 const OUTPUTS_MAX: usize = 256;
+/// The most unneeded working folders. Each new copy checks and rewrites the whole list.
+const WORKDIRS_MAX: usize = 256;
 
 /// A dataset's version or a working folder, with its content.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -117,6 +119,30 @@ impl Cache {
         self.save().map_err(|error| format!("this member's disk: {error}"))
     }
 
+    /// Creates the staging folder of a copy that is not listed yet. It blocks.
+    pub(super) fn stage(&self, id: &DataId) -> io::Result<()> {
+        // Without the lock, `remove_empty_folders` could take the new parent away.
+        let _state = self.state.lock();
+        fs::create_dir_all(self.root.incoming(id))
+    }
+
+    /// Removes the empty folders that copies of outputs have left. It blocks.
+    ///
+    /// The outputs of each pod are a dataset of their own, so every pod would add three folders to all later scans. The
+    /// folders of a listed copy stay, because its transfer may be about to use them. So do those of other datasets,
+    /// which a person may have made.
+    pub(super) fn remove_empty_folders(&self) {
+        let mut folders = self.root.dataset_folders();
+        folders.retain(|folder| JobInput::is_dataset_name(&folder.name));
+        for folder in folders {
+            let state = self.state.lock();
+            let mut listed = state.entries.iter().map(|entry| &entry.item.id);
+            if !listed.any(|id| id.name == folder.name && id.namespace == folder.namespace) {
+                let _not_empty = fs::remove_dir(&folder.path);
+            }
+        }
+    }
+
     /// Removes all copies. It blocks.
     pub(crate) fn clear(&self) -> io::Result<()> {
         let mut trash = Vec::new();
@@ -182,7 +208,9 @@ impl Cache {
         let sizes: Vec<u64> = unneeded.iter().map(|entry| entry.bytes).collect();
         let (displaced, others) = unneeded.split_at(room.removals(&sizes)?.max(in_the_way));
         let outputs = others.iter().rev().filter(|entry| JobInput::is_dataset_name(&entry.item.id.name));
-        for old in displaced.iter().chain(outputs.skip(OUTPUTS_MAX)) {
+        let workdirs = others.iter().rev().filter(|entry| entry.item.id.is_workdir());
+        let surplus = outputs.skip(OUTPUTS_MAX).chain(workdirs.skip(WORKDIRS_MAX));
+        for old in displaced.iter().chain(surplus) {
             tracing::info!(copy = ?old.item.id, bytes = old.bytes, "removing from the cache");
             self.discard(old, trash).map_err(|error| format!("cannot make room in the cache: {error}"))?;
             state.entries.retain(|entry| entry.item != old.item);
@@ -274,6 +302,33 @@ mod tests {
         let second = cache(state.path());
         fetch(&second, &item("c", 0)).unwrap();
         assert_eq!(names(&second), ["a", "c"]);
+    }
+
+    #[test]
+    fn many_small_jobs_leave_a_limited_number_of_folders() {
+        let state = tempfile::tempdir().unwrap();
+        let cache = Cache::open(DataFolder::of_state(state.path()).unwrap(), None);
+        let prepared = cache.root.path().join("team/corpus");
+        fs::create_dir_all(&prepared).unwrap();
+        for job in 0..u16::try_from(OUTPUTS_MAX.max(WORKDIRS_MAX)).unwrap() + 10 {
+            let mut digest = ContentDigest([0; 32]);
+            digest.0[..2].copy_from_slice(&job.to_be_bytes());
+            let workdir = Item::new(&DataId::of_workdir("team", digest), digest);
+            let outputs = item(&format!("job-{job}.files-0"), 0);
+            for item in [workdir, outputs] {
+                cache.stage(&item.id).unwrap();
+                fetch(&cache, &item).unwrap();
+                fs::remove_dir(cache.root.incoming(&item.id)).unwrap();
+            }
+        }
+        cache.remove_empty_folders();
+
+        // The limit does not count the last copy, which was needed.
+        let count = |folder: &str| fs::read_dir(cache.root.path().join(folder)).unwrap().count();
+        assert_eq!([count(".manifests/team"), count(".incoming/team")], [OUTPUTS_MAX + 1; 2]);
+        assert_eq!(count("team"), OUTPUTS_MAX + 2);
+        assert_eq!(count(".workdirs/team"), WORKDIRS_MAX);
+        assert!(prepared.exists());
     }
 
     #[test]

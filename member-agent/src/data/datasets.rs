@@ -131,6 +131,7 @@ impl Datasets {
                     tracing::debug!(%error, "cannot write the list of the cache");
                 }
                 let began = std::time::Instant::now();
+                cache.remove_empty_folders();
                 let found = scan(cache.root());
                 (began.elapsed(), found)
             };

@@ -28,6 +28,13 @@ pub(crate) struct DataId {
     pub(crate) version: String,
 }
 
+/// A folder with one folder for each version of a dataset.
+pub(super) struct DatasetFolder {
+    pub(super) namespace: String,
+    pub(super) name: String,
+    pub(super) path: PathBuf,
+}
+
 impl DataId {
     /// Returns `None` if any name is unsafe as a folder name.
     pub(crate) fn new(namespace: &str, data: &DataUse) -> Option<DataId> {
@@ -144,18 +151,30 @@ impl DataFolder {
     pub(crate) fn incoming_versions(&self) -> Vec<DataId> {
         versions(&self.0.join(INCOMING))
     }
+
+    /// Returns the folders that hold the versions of one dataset: its files, its manifests or its transfers.
+    pub(super) fn dataset_folders(&self) -> Vec<DatasetFolder> {
+        let roots = [self.0.clone(), self.0.join(MANIFESTS), self.0.join(INCOMING)];
+        roots.iter().flat_map(|root| dataset_folders(root)).collect()
+    }
 }
 
 fn versions(root: &Path) -> Vec<DataId> {
     let mut found = Vec::new();
+    for DatasetFolder { namespace, name, path } in dataset_folders(root) {
+        for version in folders(&path) {
+            found.push(DataId { namespace: namespace.clone(), name: name.clone(), version });
+        }
+    }
+    found
+}
+
+fn dataset_folders(root: &Path) -> Vec<DatasetFolder> {
+    let mut found = Vec::new();
     for namespace in folders(root) {
         for name in folders(&root.join(&namespace)) {
-            let below = root.join(&namespace).join(&name);
-            found.extend(folders(&below).into_iter().map(|version| DataId {
-                namespace: namespace.clone(),
-                name: name.clone(),
-                version,
-            }));
+            let path = root.join(&namespace).join(&name);
+            found.push(DatasetFolder { namespace: namespace.clone(), name, path });
         }
     }
     found

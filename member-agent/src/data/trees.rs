@@ -204,6 +204,7 @@ impl Arrival {
     }
 
     fn adopt(&self, folder: &Path) -> Result<HeldCopy, String> {
+        self.cache.stage(&self.id).map_err(|error| format!("this member's disk: {error}"))?;
         let bytes = link_files(folder, &self.staging()).map_err(|error| error.to_string())?;
         self.prepare(bytes)?;
         Ok(self.publish()?.held(&self.id, self.digest))
