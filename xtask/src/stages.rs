@@ -113,7 +113,8 @@ pub static STAGES: [Stage; 43] = [
     stage("packages",   &[BUILD],                19, 90, "xtask dist --out RESULTS"),
     stage("image",      &["packages"],           19,  5, "xtask image --executable RESULTS/muster --out RESULTS/muster-image.tar"),
     // Its builds get a folder of their own, so that they neither hold cargo's lock nor replace the programs of the tests.
-    stage("sources",    &["image"],              19, 90, "cargo package --workspace --locked --target-dir RESULTS/sources"),
+    // An archive lacks the workspace's profiles, so only the variable keeps debug information from filling the disk.
+    stage("sources",    &["image"],              19, 90, "CARGO_PROFILE_DEV_DEBUG=false cargo package --workspace --locked --target-dir RESULTS/sources"),
 ];
 
 /// Installs the programs that the stage `e2e` uses. A test would install its own, but within its time limit.

@@ -41,7 +41,7 @@ fn new_runtime() -> io::Result<Runtime> {
         .build()
 }
 
-/// Lets the allocator return to the kernel what has been free for a few seconds.
+/// Returns memory to the kernel once it has been free for a few seconds.
 ///
 /// mimalloc has no timer. It returns memory only after a thread has taken its slow path 10,000 times, so a server that
 /// falls quiet after a burst would stay at its peak. Workers therefore call this before they wait for work.
