@@ -60,7 +60,7 @@ pub static NEEDS: &[Need] = &[
     need("Perl", "has /usr/bin/perl", &[&[PROTECTIONS, "mutants"]]).apt("perl-base"),
     need("a registry and sshd", "has docker-registry htpasswd zstd /usr/sbin/sshd", &[&[IMAGES, "trainers-2", "features", "slurm", "python"]])
         .apt("docker-registry apache2-utils zstd openssh-server"),
-    need("packaging tools", "has dpkg-shlibdeps systemd-analyze", &[&["e2e package::", "outages", "wheel", "packages"]]).apt("dpkg-dev systemd"),
+    need("packaging tools", "has dpkg-shlibdeps systemd-analyze", &[&["e2e-2 package::", "outages", "wheel", "packages"]]).apt("dpkg-dev systemd"),
     // The probes of Ray's Pods use wget.
     need("a container runtime", "has containerd /usr/sbin/runc /usr/lib/cni/bridge wget", &[CLUSTERS])
         .apt("containerd runc containernetworking-plugins wget"),
@@ -74,7 +74,7 @@ pub static NEEDS: &[Need] = &[
     need("systemd's containers", "has mmdebstrap systemd-nspawn", &[&["boot"]]).apt("mmdebstrap systemd-container"),
 ];
 
-const IMAGES: &str = "e2e images::";
+const IMAGES: &str = "e2e-2 images::";
 const PROTECTIONS: &str = "unit protections::";
 const RAY_SUBMITTER: &str = "unit kinds::work::ray_job::submitter_tests::entrypoints_run";
 const MANUAL: &str = "e2e manual::documented_commands";
@@ -82,7 +82,7 @@ const BROWSER: &[&str] = &["e2e console_pages::", "bench console-pages", "pages"
 /// The stages that run `e2e/kube/build`.
 const INSTALLERS: &[&str] = &["tools", "kubernetes", "add-ons"];
 /// The stages that run shell sessions against a hub, without a cluster.
-const SESSIONS: &[&str] = &["e2e", "mutants", "models", "slurm", "outages", "wheel", "python"];
+const SESSIONS: &[&str] = &["e2e", "e2e-2", "mutants", "models", "slurm", "outages", "wheel", "python"];
 /// The stages on real clusters, and the one that only installs their parts.
 const CLUSTERS: &[&str] = &[
     "kubernetes",
@@ -103,8 +103,8 @@ const CLUSTERS: &[&str] = &[
 /// The tests that have a network of their own.
 const SANDBOXES: &[&str] = &[
     "e2e burst::first_pool::",
-    "e2e configuration::",
-    "e2e replicas::clients::",
+    "e2e-2 configuration::",
+    "e2e-2 replicas::clients::",
     "e2e upkeep::",
     "e2e expiry::",
     "e2e checkpoints::the_installed_command",
@@ -115,7 +115,7 @@ const SANDBOXES: &[&str] = &[
     "e2e manual::a_failing_command",
     MANUAL,
     "e2e models::",
-    "e2e package::",
+    "e2e-2 package::",
     "e2e partitions::",
     "e2e python::",
     "python",
@@ -151,7 +151,7 @@ const BUSYBOX: &[&str] = &[
     "slurm",
 ];
 const PROMETHEUS: &[&str] = &[
-    "e2e game_days::conditions::stop_conditions",
+    "e2e-2 game_days::conditions::stop_conditions",
     "e2e monitoring::each_alert",
     "e2e monitoring::prometheus_sees",
     "kube-2 kube::drills::",
@@ -160,7 +160,7 @@ const PROMETHEUS: &[&str] = &[
 const CONDA_ONLY: &[&str] = &[
     "e2e clients::everyday::everyday_clients",
     "e2e lost_hub::",
-    "e2e replicas::a_hub_with_a_bucket",
+    "e2e-2 replicas::a_hub_with_a_bucket",
     "e2e scheduled_backups::a_new_leader",
     "e2e store::a_bucket",
     "e2e transfers::sites::",

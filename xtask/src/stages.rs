@@ -1,8 +1,8 @@
 //! The stages of `cargo xtask test` and `cargo xtask release`. A new stage is one line.
 //!
 //! ```text
-//!  build --+-- unit --- e2e --+-- cluster --- kube-1* --- bench --- pages* ... boot* --- soak** --- upgrades**
-//!  tools --+-- kubernetes ----+-- kube-2* --- manual* --- training* --- models* --- slurm* ... wheel*
+//!  build --+-- unit --- e2e --+-- e2e-2* --- cluster* --- kube-1* ... boot* --- soak** --- upgrades**
+//!  tools --+-- kubernetes* ---+-- kube-2* --- manual* --- training* --- models* --- slurm* ... wheel*
 //!          +-- add-ons* ------+
 //!          +-- check, mutants*, sim, packages**, ...
 //!
@@ -36,13 +36,16 @@ pub const FULL_MINUTES: u64 = 185;
 pub const RELEASE_MINUTES: u64 = 360;
 /// The stage that all runs need.
 pub const BUILD: &str = "build";
-/// The stages that build or install the programs of the other stages.
-pub const PREPARATIONS: [&str; 4] = [BUILD, "tools", "kubernetes", "add-ons"];
+/// The stages that build or install the programs of the other stages. `console` installs the browser's driver.
+pub const PREPARATIONS: [&str; 5] = [BUILD, "tools", "kubernetes", "add-ons", "console"];
 /// The stages of `--quick`.
 pub const QUICK: [&str; 3] = ["tidy", BUILD, "unit"];
-/// The stages that only `--full` runs. Suites with large outside programs belong here.
-pub const FULL_ONLY: [&str; 21] = [
+/// The stages that only `--full` runs. Suites with large outside programs belong here, and so do long simulations.
+pub const FULL_ONLY: [&str; 26] = [
+    "kubernetes",
     "add-ons",
+    "e2e-2",
+    "cluster",
     "kube-1",
     "kube-2",
     "manual",
@@ -61,23 +64,26 @@ pub const FULL_ONLY: [&str; 21] = [
     "volumes",
     "features",
     "boot",
+    "bench",
     "site",
     "mutants",
+    "seeds",
 ];
 /// The stages that only a release runs. They build the files to publish, and test the executable in them.
 pub const RELEASE_ONLY: [&str; 5] = ["packages", "image", "sources", "soak", "upgrades"];
 
 /// Each stage with those that it follows, its niceness, its budget and its command.
 #[rustfmt::skip]
-pub static STAGES: [Stage; 43] = [
+pub static STAGES: [Stage; 45] = [
     stage("tidy",       &[],                      0,  2, "xtask tidy"),
     stage(BUILD,        &[],                      0, 18, "xtask build"),
-    stage("tools",      &[],                      5, 20, TOOLS),
-    stage("kubernetes", &["tools"],              10,  8, KUBERNETES),
+    stage("tools",      &["console"],             5,  6, TOOLS),
+    stage("kubernetes", &["tools"],              10, 20, KUBERNETES),
     stage("add-ons",    &["kubernetes"],         10, 18, ADD_ONS),
     stage("unit",       &[BUILD],                 0,  3, "nextest --profile unit"),
     stage("e2e",        &["unit", "tools"],       0, 14, "nextest --profile e2e"),
-    stage("cluster",    &["e2e", "kubernetes"],   0,  5, "kube --no-add-ons -- nextest --profile cluster"),
+    stage("e2e-2",      &["e2e", "kubernetes"],   0,  8, "nextest --profile e2e-2"),
+    stage("cluster",    &["e2e-2"],               0,  5, "kube --no-add-ons -- nextest --profile cluster"),
     stage("kube-1",     &["cluster", "add-ons"],  0, 14, "kube -- nextest --profile kube-1"),
     stage("kube-2",     &["e2e", "add-ons"],      0, 16, "kube -- nextest --profile kube-2"),
     stage("manual",     &["kube-2"],              0,  4, "kube -- nextest --profile manual"),
@@ -106,10 +112,11 @@ pub static STAGES: [Stage; 43] = [
     stage("check",      &[BUILD],                15, 35, "xtask check"),
     stage("examples",   &["check"],              15,  2, "cargo test --doc --workspace --locked --quiet"),
     stage("mutants",    &[BUILD],                 0, 45, "xtask mutants --no-build"),
-    stage("sim",        &[BUILD],                19, 30, "sim --seeds 200"),
+    stage("sim",        &[BUILD],                19, 15, "sim --seeds 40"),
     stage("spread",     &["sim"],                19,  7, "sim --scenario spread-jobs --seeds 20"),
     stage("queues",     &["spread"],             19,  2, "sim --scenario queues --seeds 20"),
     stage("stories",    &["queues"],             19,  2, "sim --scenario all --seeds 60"),
+    stage("seeds",      &["stories"],            19, 30, "sim --seeds 200"),
     stage("packages",   &[BUILD],                19, 90, "xtask dist --out RESULTS"),
     stage("image",      &["packages"],           19,  5, "xtask image --executable RESULTS/muster --out RESULTS/muster-image.tar"),
     // Its builds get a folder of their own, so that they neither hold cargo's lock nor replace the programs of the tests.
@@ -118,9 +125,9 @@ pub static STAGES: [Stage; 43] = [
 ];
 
 /// Installs the programs that the stage `e2e` uses. A test would install its own, but within its time limit.
-const TOOLS: &str = "e2e/kube/build --cache kubectl-1.34 kubectl-1.32 helm moto python-client sdks kfp pytest generator stern k9s clients ec2-metadata-mock kubectl-kueue seaweedfs";
-/// Installs the parts of real clusters.
-const KUBERNETES: &str = "e2e/kube/build --cache kube-apiserver kube-controller-manager kube-scheduler kubelet etcd coredns dra-driver";
+const TOOLS: &str = "e2e/kube/build --cache kubectl-1.34 kubectl-1.32 helm moto python-client sdks kfp pytest generator stern k9s ec2-metadata-mock seaweedfs";
+/// Installs the parts of real clusters, and the Go clients, which share most of their libraries.
+const KUBERNETES: &str = "e2e/kube/build --cache kube-apiserver kube-controller-manager kube-scheduler kubelet etcd coredns dra-driver clients kubectl-kueue";
 /// Installs the controllers that tests compare with, Ray, PyTorch, MPI and the model servers.
 const ADD_ONS: &str = "e2e/kube/build --cache jobset trainer training-operator lws kuberay kueue kueue-kinds kueue-webhooks kwok karpenter ray training workbench model-clients smollm vllm launchers";
 

@@ -30,7 +30,7 @@ pub struct Options {
     /// Run only the stages needed during development
     #[arg(long, conflicts_with = "stage")]
     quick: bool,
-    /// Also run the stages that CI leaves out: all tests on real clusters, and the deliberate bugs
+    /// Also run the stages that CI leaves out: real clusters, large outside programs, and the deliberate bugs
     #[arg(long, conflicts_with_all = ["stage", "quick"])]
     full: bool,
     /// Run only this stage, after the build; may be repeated

@@ -14,25 +14,30 @@ const PYTHON_CHECK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/kube/python/che
 const ARGO_RULES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/argocd/health.yaml");
 const GENERATOR_CHECK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/kube/generator/check.py");
 
+/// Runs a program against the hub. It prints `ok` if all its checks pass.
+fn check(federation: &Federation, program: &Path, arguments: &[&str]) {
+    let mut command = Command::new(program);
+    command.args(arguments).env("KUBECONFIG", federation.dir.join("kubeconfig"));
+    let output = command.output().unwrap();
+    assert!(output.stdout == b"ok\n", "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+}
+
 #[test]
-fn client_go_flux_and_the_python_clients_work() {
-    let Some([go, python, generator]) = tools::or_skip([Tool::Clients, Tool::PythonClient, Tool::Generator])
-    else {
-        return;
-    };
+fn client_go_and_flux_work() {
+    let Some([go]) = tools::or_skip([Tool::Clients]) else { return };
     let federation = Federation::start(&Options::steady());
-    let check = |program: &Path, arguments: &[&str]| {
-        let mut command = Command::new(program);
-        let output =
-            command.args(arguments).env("KUBECONFIG", federation.dir.join("kubeconfig")).output().unwrap();
-        assert!(output.stdout == b"ok\n", "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
-    };
-    check(&go, &["informer", "default"]);
-    check(&go, &["flux", "flux"]);
-    check(&go, &["openapi", "default"]);
-    check(&python, &[PYTHON_CHECK]);
-    check(&generator, &[GENERATOR_CHECK]);
-    check(&go, &["health", ARGO_RULES]);
+    check(&federation, &go, &["informer", "default"]);
+    check(&federation, &go, &["flux", "flux"]);
+    check(&federation, &go, &["openapi", "default"]);
+    check(&federation, &go, &["health", ARGO_RULES]);
+}
+
+#[test]
+fn the_python_clients_work() {
+    let Some([python, generator]) = tools::or_skip([Tool::PythonClient, Tool::Generator]) else { return };
+    let federation = Federation::start(&Options::steady());
+    check(&federation, &python, &[PYTHON_CHECK]);
+    check(&federation, &generator, &[GENERATOR_CHECK]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
