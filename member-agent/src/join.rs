@@ -146,7 +146,7 @@ fn not_joined(name: &MemberName, status: &tonic::Status) -> NotJoined {
         Code::PermissionDenied | Code::Unauthenticated => {
             NotJoined::Final(Refused { name: name.clone(), reason: reason.to_owned() }.into())
         }
-        // The outcome is undecided or unknown. If the token was consumed after all, the retry is refused permanently.
+        // The outcome is undecided or unknown. If the token was spent after all, the hub recognises the retry by its key.
         Code::Unavailable | Code::Unknown | Code::Aborted | Code::Cancelled => NotJoined::Retry(
             anyhow::anyhow!("the hub could not take {name} in: {reason}; start the agent again"),
         ),

@@ -21,6 +21,7 @@ async fn only_who_may_gets_in() {
     matrix::each_certificate_on_each_port(&federation).await;
     tokens::bearer_tokens(&federation).await;
     joining::tokens_are_good_once(&federation).await;
+    joining::a_join_can_be_repeated_with_its_key(&federation).await;
     joining::the_agent_checks_the_pin(&federation).await;
     tokio::join!(
         sessions::a_revoked_member_is_out(&federation),

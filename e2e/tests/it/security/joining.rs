@@ -7,11 +7,13 @@ use muster_e2e::local::{Federation, muster_exe, until};
 use muster_proto::federation::Identity as Joined;
 use muster_proto::federation::pb::federation_client::FederationClient;
 use muster_proto::federation::pb::{ClusterSpec, JoinRequest, Location};
+use rcgen::{CertificateParams, KeyPair};
 use serde_json::{Value, json};
 use tonic::Code;
 
-use super::certificates::{Identity, Maker, key_and_request, nobody, pem};
+use super::certificates::{Identity, Maker, nobody, pem};
 use super::connect::{Port, address, channel};
+use super::sessions::Agent;
 use super::tokens::is_stored_nowhere;
 
 /// Creates a join token and returns the fields that `muster cluster join` prints.
@@ -28,7 +30,18 @@ pub async fn join_token(federation: &Federation, name: &str, ttl_s: u64) -> Valu
 
 /// Joins as an agent does. Returns the signed identity, or the hub's error code and message.
 pub async fn join(federation: &Federation, name: &str, token: &str) -> Result<Identity, (Code, String)> {
-    let (key, csr) = key_and_request();
+    // Any replica accepts a join.
+    join_at(federation, "controller-3", name, token, &KeyPair::generate().expect("a key")).await
+}
+
+async fn join_at(
+    federation: &Federation,
+    replica: &str,
+    name: &str,
+    token: &str,
+    key: &KeyPair,
+) -> Result<Identity, (Code, String)> {
+    let csr = CertificateParams::default().serialize_request(key).expect("a request").der().to_vec();
     let location = Location { provider: "onprem".to_owned(), region: "test".to_owned(), zone: None };
     let cluster =
         ClusterSpec { location: Some(location), price_class: 1, backend: 2, ..ClusterSpec::default() };
@@ -39,12 +52,11 @@ pub async fn join(federation: &Federation, name: &str, token: &str) -> Result<Id
         cluster: Some(cluster),
     };
     let ca = Maker::of(federation).ca().to_owned();
-    // Any replica accepts a join.
-    let at = address(federation, "controller-3", Port::Agents);
+    let at = address(federation, replica, Port::Agents);
     let joined = FederationClient::new(channel(&at, &ca, &nobody())).join(request).await;
     let joined = joined.map_err(|status| (status.code(), status.message().to_owned()))?;
     let joined = Joined::try_from(joined.into_inner()).expect("an identity");
-    let certificate = pem(&joined.certificate_chain[0]);
+    let (certificate, key) = (pem(&joined.certificate_chain[0]), key.serialize_pem());
     Ok(Identity { what: "joined", issued: Some(muster_controller::pki::Issued { certificate, key }) })
 }
 
@@ -69,6 +81,35 @@ pub async fn tokens_are_good_once(federation: &Federation) {
         assert!(code == Code::InvalidArgument && message.contains("name"), "{bad}: {message}");
     }
     is_stored_nowhere(federation, token);
+}
+
+/// An agent that has missed the answer asks again, with a new request for the same key.
+pub async fn a_join_can_be_repeated_with_its_key(federation: &Federation) {
+    let line = join_token(federation, "repeated", 600).await;
+    let token = line["token"].as_str().expect("text");
+    let key = KeyPair::generate().expect("a key");
+    let repeat = async |replica: &str, name: &str| join_at(federation, replica, name, token, &key).await;
+    let refusal = |result: Result<Identity, (Code, String)>| result.err().map(|(code, _)| code);
+
+    let mut identities = Vec::new();
+    for replica in federation.names("controller") {
+        identities.push(repeat(&replica, "repeated").await.expect(&replica));
+    }
+    // Each certificate works, so no repetition has revoked an earlier one.
+    for identity in &identities {
+        Agent::open(federation, identity, "repeated", 1).await.acknowledged(0).await;
+    }
+
+    let denied = Some(Code::PermissionDenied);
+    assert_eq!(refusal(join(federation, "repeated", token).await), denied, "with another key");
+    assert_eq!(refusal(repeat("controller-1", "onprem-berlin").await), denied, "as another member");
+    let api = federation.api();
+    let revoked = api.request(Method::POST, "/muster/v1/clusters/repeated/revoke", None).await;
+    assert_eq!(revoked.expect("an answer").status, StatusCode::OK);
+    assert_eq!(refusal(repeat("controller-1", "repeated").await), denied, "after a revocation");
+    let deleted = api.request(Method::DELETE, "/apis/muster.sh/v1alpha1/clusters/repeated", None).await;
+    assert_eq!(deleted.expect("an answer").status, StatusCode::OK);
+    assert_eq!(refusal(repeat("controller-1", "repeated").await), denied, "after a deletion");
 }
 
 /// An agent reveals nothing to a hub that does not match its pin.

@@ -20,14 +20,14 @@ use super::joining::{join, join_token};
 const SOON: Duration = Duration::from_secs(5);
 
 /// A fake agent that speaks the session protocol.
-struct Agent {
+pub struct Agent {
     out: mpsc::Sender<MemberMessage>,
     incoming: Streaming<HubMessage>,
 }
 
 impl Agent {
     /// Opens a session with the leader and says hello as this incarnation.
-    async fn open(federation: &Federation, identity: &Identity, name: &str, incarnation: u8) -> Agent {
+    pub async fn open(federation: &Federation, identity: &Identity, name: &str, incarnation: u8) -> Agent {
         let leader = federation.leader().await;
         let hub = Maker::of(federation);
         let (out, messages) = mpsc::channel(16);
@@ -61,7 +61,7 @@ impl Agent {
     }
 
     /// Waits for an acknowledgement of this heartbeat or a later one.
-    async fn acknowledged(&mut self, seq: u64) {
+    pub async fn acknowledged(&mut self, seq: u64) {
         loop {
             match self.hear().await {
                 Some(FromHub::Ack(ack)) if ack.seq >= seq => return,

@@ -10,7 +10,7 @@ use muster_core::State;
 use muster_kubeapi::kinds::{Occasion, joined_document, redeclare, render};
 use muster_model::{
     Answer, ClusterSpec, ClusterStatus, Command, FaultTarget, Join, Key, Kind, MemberName, Object, Rejection,
-    ReportFault, TimeMs, kinds,
+    ReportFault, TimeMs, Uid, kinds,
 };
 use muster_proto::federation::{
     ExecFrame, FaultReport, FaultsRequest, FaultsResponse, HubMessage, Identity, JoinRequest,
@@ -31,10 +31,10 @@ use crate::identity::authorities::authority_key;
 use crate::identity::certificates::Certificates;
 use crate::identity::listen::Connection;
 use crate::identity::peer::{MemberCertificate, Peer};
-use crate::identity::pki::CERTIFICATE_LIFETIME;
+use crate::identity::pki::{CERTIFICATE_LIFETIME, PkiError, key_of_request};
 use crate::leading::LeaderInbox;
 use crate::members::{Arrivals, Caller, Execs, Mirrors, SessionOutbox, Streams};
-use crate::random::{random_uid, token_hash};
+use crate::random::{join_uid, token_hash};
 
 /// Timeout for a call's first frame, which identifies the request that it answers.
 const FIRST_FRAME_PATIENCE: Duration = Duration::from_secs(5);
@@ -78,7 +78,7 @@ impl AgentService {
 
     fn identity(&self, member: &MemberName, csr: &[u8], from: TimeMs) -> Result<Identity, Status> {
         let signed = self.certificates.authority().sign_member(csr, member, from, CERTIFICATE_LIFETIME);
-        let certificate = signed.map_err(|error| Status::invalid_argument(format!("csr_der: {error}")))?;
+        let certificate = signed.map_err(bad_request)?;
         Ok(Identity {
             certificate_chain: vec![certificate.to_vec().into()],
             hub_cas: self.certificates.trusted().iter().map(|ca| ca.to_vec().into()).collect(),
@@ -93,19 +93,24 @@ impl AgentService {
         let from = status.joined_from(now());
         // Signed before the token is consumed, so that a bad request costs no token.
         let identity = self.identity(&request.name, &request.csr_der, from)?;
+        let key = key_of_request(&request.csr_der).map_err(bad_request)?;
+        let uid = join_uid(&request.token, &request.name, &key);
         let mut spec = request.cluster;
         muster_kubeapi::kinds::complete_labels(&mut spec);
         let join = Join {
             token: token_hash(&request.token),
             member: request.name.clone(),
             certificate_from: from,
-            uid: random_uid(),
+            uid,
             document: joined_document(&spec),
             spec: spec.clone(),
         };
         match self.hub.propose(Command::Join(join)).await.map_err(hub_status)? {
             Answer::Rejected(rejection @ Rejection::TokenRefused(_)) => {
-                Err(Status::permission_denied(rejection.to_string()))
+                let earlier = self.earlier_join(&request.name, uid);
+                let from = earlier.ok_or_else(|| Status::permission_denied(rejection.to_string()))?;
+                until_valid(from).await;
+                self.identity(&request.name, &request.csr_der, from)
             }
             Answer::Rejected(rejection) => Err(Status::failed_precondition(rejection.to_string())),
             _ => {
@@ -118,6 +123,14 @@ impl AgentService {
                 Ok(identity)
             }
         }
+    }
+
+    /// Returns the certificate's time of issue if the same join has spent the token, and has not been revoked or replaced.
+    /// The agent has missed the answer then. It gets a certificate with the same key, name and times, so it gains no right.
+    fn earlier_join(&self, member: &MemberName, uid: Uid) -> Option<TimeMs> {
+        let from = self.hub.joins().certificate_from(uid)?;
+        let status = status_of(&self.hub.stale(), member);
+        (status.joined_at.is_some() && status.admits_certificate(from)).then_some(from)
     }
 
     /// Writes the changes of a member's entry to its `Cluster`.
@@ -224,6 +237,10 @@ fn check_name(name: &MemberName) -> Result<(), Status> {
         return Ok(());
     }
     Err(Status::invalid_argument("name: must be lower case letters, digits, '-' and '.', at most 63 of them"))
+}
+
+fn bad_request(error: PkiError) -> Status {
+    Status::invalid_argument(format!("csr_der: {error}"))
 }
 
 fn hub_status(error: HubError) -> Status {

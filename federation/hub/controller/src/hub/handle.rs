@@ -18,6 +18,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::answers::RecentAnswers;
+use super::joins::RecentJoins;
 use super::machine::View;
 use super::meters::Meters;
 use super::peers::{Forwarded, Peers};
@@ -66,6 +67,7 @@ struct Inner {
     view: watch::Receiver<View>,
     watch_cache: Arc<WatchCache>,
     answers: Arc<RecentAnswers>,
+    joins: Arc<RecentJoins>,
     history: History,
     peers: Peers,
     clock_off_ms: watch::Sender<Option<i64>>,
@@ -86,6 +88,8 @@ pub struct HubParts {
     pub watch_cache: Arc<WatchCache>,
     /// Answers by index.
     pub answers: Arc<RecentAnswers>,
+    /// The last accepted joins.
+    pub joins: Arc<RecentJoins>,
     /// Audit log, ledger and event history.
     pub history: History,
     /// The other replicas.
@@ -96,7 +100,7 @@ pub struct HubParts {
 
 impl Hub {
     pub fn new(parts: HubParts) -> Hub {
-        let HubParts { id, handle, view, watch_cache, answers, history, peers, level_since } = parts;
+        let HubParts { id, handle, view, watch_cache, answers, joins, history, peers, level_since } = parts;
         let status = handle.status();
         let meters = Arc::clone(&view.borrow().meters);
         meters.follow(status.clone());
@@ -109,6 +113,7 @@ impl Hub {
             view,
             watch_cache,
             answers,
+            joins,
             history,
             peers,
             clock_off_ms,
@@ -304,6 +309,11 @@ impl Hub {
             }
         }
         Err(HubError::NoLeader)
+    }
+
+    /// Returns the last joins that this replica has applied.
+    pub fn joins(&self) -> &RecentJoins {
+        &self.inner.joins
     }
 
     /// Returns this replica's local state, which may be stale.

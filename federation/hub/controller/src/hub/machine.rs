@@ -12,13 +12,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use muster_consensus::{FrozenState, MachineError, StateMachine};
 use muster_core::{State, Stored};
-use muster_model::{Answer, Event};
+use muster_model::{Answer, Command, Event};
 use muster_proto::log;
 use tokio::sync::watch;
 
 use super::answers::RecentAnswers;
 use super::applied_batches::{self, AppliedBatch, BatchReceiver, BatchSender};
 use super::archive::Archive;
+use super::joins::RecentJoins;
 use super::meters::{JobCounts, Meters};
 use super::watch_cache::WatchCache;
 use crate::history::{Heads, History, Item, items_of};
@@ -43,6 +44,8 @@ pub struct Published {
     pub batches: BatchReceiver,
     /// Answers of the last entries by index.
     pub answers: Arc<RecentAnswers>,
+    /// The last accepted joins.
+    pub joins: Arc<RecentJoins>,
 }
 
 /// The machine that consensus drives.
@@ -53,6 +56,7 @@ pub struct HubMachine {
     watch_cache: Arc<WatchCache>,
     batches: BatchSender,
     answers: Arc<RecentAnswers>,
+    joins: Arc<RecentJoins>,
     meters: Arc<Meters>,
     history: History,
     archive: Archive,
@@ -71,11 +75,13 @@ impl HubMachine {
         let (batches, happened_receiver) = applied_batches::channel();
         let watch_cache = Arc::<WatchCache>::default();
         let answers = Arc::<RecentAnswers>::default();
+        let joins = Arc::<RecentJoins>::default();
         let published = Published {
             view: view_receiver,
             watch_cache: Arc::clone(&watch_cache),
             batches: happened_receiver,
             answers: Arc::clone(&answers),
+            joins: Arc::clone(&joins),
         };
         let (events, emitted) = (Vec::new(), Vec::new());
         let reopened = false;
@@ -86,6 +92,7 @@ impl HubMachine {
             watch_cache,
             batches,
             answers,
+            joins,
             meters,
             history,
             archive,
@@ -124,6 +131,9 @@ impl StateMachine for HubMachine {
         items_of(&applied.events, &self.state, &mut self.emitted);
         self.meters.applied(term, entry.time, &applied.events, &self.state);
         self.events.extend(applied.events);
+        if let (Command::Join(join), Answer::Stored(_)) = (&entry.command, &applied.answer) {
+            self.joins.push(join);
+        }
         self.answers.push(index, entry.time, applied.answer.clone());
         Ok(applied.answer)
     }

@@ -10,6 +10,7 @@ mod archive;
 mod dial_log;
 mod duties;
 mod handle;
+mod joins;
 mod machine;
 mod meters;
 mod own_writes;

@@ -3,7 +3,7 @@
 use muster_model::{DurationMs, MemberName, TimeMs};
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateSigningRequestParams, DistinguishedName, DnType,
-    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, SanType,
+    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, PublicKeyData, SanType,
 };
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, CertificateSigningRequestDer};
@@ -149,8 +149,7 @@ impl Authority {
         from: TimeMs,
         lifetime: DurationMs,
     ) -> Result<CertificateDer<'static>, PkiError> {
-        let request = CertificateSigningRequestParams::from_der(&CertificateSigningRequestDer::from(request))
-            .map_err(PkiError::Request)?;
+        let request = read_request(request)?;
         let mut params = params_exact(from, lifetime);
         params.distinguished_name = name(member.as_str(), &[]);
         params.subject_alt_names = vec![uri(&member_uri(member.as_str()))?];
@@ -164,6 +163,19 @@ impl Authority {
         let certificate = params.signed_by(&key, &self.issuer).map_err(PkiError::Make)?;
         Ok(Issued { certificate: certificate.pem(), key: key.serialize_pem() })
     }
+}
+
+/// Returns the public key in a request for a certificate.
+///
+/// # Errors
+/// If the request is malformed, or not signed with that key.
+pub fn key_of_request(request: &[u8]) -> Result<Vec<u8>, PkiError> {
+    Ok(read_request(request)?.public_key.subject_public_key_info())
+}
+
+fn read_request(der: &[u8]) -> Result<CertificateSigningRequestParams, PkiError> {
+    CertificateSigningRequestParams::from_der(&CertificateSigningRequestDer::from(der))
+        .map_err(PkiError::Request)
 }
 
 fn params(now: TimeMs, lifetime: DurationMs) -> CertificateParams {

@@ -106,6 +106,7 @@ async fn run_unboxed(
         view: published.view,
         watch_cache: published.watch_cache,
         answers: published.answers,
+        joins: published.joins,
         history: history.clone(),
         peers,
         level_since: level_since(&config.data_dir)

@@ -96,9 +96,8 @@ impl World {
         let id = ReplicaId::new(1).unwrap();
         let history = History::start(&folder.path().join("history"), Default::default()).unwrap();
         let (machine, published) = HubMachine::new(history.clone(), Archive::new(folder.path(), 0));
-        let driver = driver(&folder, id, machine);
         let runtime = RuntimeConfig { tick: Duration::from_millis(2), ..RuntimeConfig::default() };
-        let (handle, _stopped) = Runtime::start(driver, runtime, Vec::new());
+        let (handle, _stopped) = Runtime::start(driver(&folder, id, machine), runtime, Vec::new());
         let certificates = certificates(&config);
         let vault = new_vault(&config);
         let parts = HubParts {
@@ -107,6 +106,7 @@ impl World {
             view: published.view,
             watch_cache: published.watch_cache,
             answers: published.answers,
+            joins: published.joins,
             history,
             peers: Peers::new(&config, &certificates).unwrap(),
             level_since: muster_model::TimeMs(now().0 - 60_000),
