@@ -13,7 +13,8 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use tokio::process::Command;
 
-const PATIENCE: Duration = Duration::from_mins(30);
+/// A session that hangs is ended after this time. The longest one, with llama-server, takes 18 minutes without other load.
+const PATIENCE: Duration = Duration::from_mins(60);
 /// The sessions with real trainers. One session would not last long enough for all of them.
 pub const TRAINERS: [&str; 6] = [
     "trainers:hf_trainer",

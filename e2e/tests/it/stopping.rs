@@ -7,7 +7,7 @@ use serde_json::json;
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_runs_on_whatever_the_agents_do_when_a_federation_stops() {
     let dir = tempfile::tempdir().expect("a folder");
-    let options = Options { dir: Some(dir.path().join("state")), ..Options::default() };
+    let options = Options { dir: Some(dir.path().join("state")), ..Options::steady() };
     std::fs::create_dir_all(options.dir.as_ref().expect("set above")).expect("a folder");
     for name in ["dead", "starting", "waiting", "frozen"] {
         let mut federation = Federation::start(&options);

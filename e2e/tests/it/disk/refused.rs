@@ -67,7 +67,7 @@ async fn a_port_that_is_taken() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_folder_that_another_one_uses() {
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     let state = federation.dir.display().to_string();
     refused(&["up", "--state", &state, "--port-base", "0"], 73, &[&state, "in use"]).await;
     refused(&["up", "--state", &state, "--port-base", "0", "--reset", "--yes"], 73, &[&state, "in use"])

@@ -21,7 +21,7 @@ type Seen = Arc<Mutex<Vec<String>>>;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_watch_goes_on_after_the_leader_died() {
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     let list = federation.get(CONFIG_MAPS).await.expect("a list");
     let from = revision_of(&list);
     // Kills happen under watches of the leader and under those of followers.
@@ -133,7 +133,7 @@ impl Lines {
 #[tokio::test(flavor = "multi_thread")]
 async fn kubectl_watches_through_any_replica() {
     let Some([exe]) = tools::or_skip([Tool::Kubectl134]) else { return };
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     let kubectl = Kubectl::new(exe, &federation, "default");
     let leader = federation.leader().await;
     let mut of_leader = None;

@@ -46,7 +46,7 @@ impl World {
         let folder = tempfile::tempdir().expect("a folder");
         let dir = Some(folder.path().to_owned());
         // Run `muster up` once to create folders, certificates and members.
-        Federation::start(&Options { dir, ..Options::default() }).stop();
+        Federation::start(&Options { dir, ..Options::steady() }).stop();
         let ports: BTreeMap<usize, Value> =
             REPLICAS.map(|number| (number, config(folder.path(), number))).into();
         let (mut raft, mut agent, mut api) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
@@ -233,7 +233,7 @@ fn own(config: &Value, port: &str) -> SocketAddr {
     own[port].as_str().and_then(|text| text.parse().ok()).expect("an address")
 }
 
-/// Rewrites a replica's configuration to reach its peers through proxies.
+/// Rewrites a replica's configuration to reach its peers through proxies, with the default election timeout.
 fn lead_over_lines(
     folder: &Path,
     number: usize,
@@ -241,6 +241,7 @@ fn lead_over_lines(
     agent: &BTreeMap<usize, FaultyProxy>,
 ) {
     let mut config = config(folder, number);
+    config.as_object_mut().expect("an object").remove("electionTimeoutMs").expect("`muster up` has set it");
     for replica in config["replicas"].as_array_mut().expect("a list") {
         let other = usize::try_from(replica["id"].as_u64().expect("a number")).expect("a small one");
         if let Some(line) = raft.get(&(number, other)) {
