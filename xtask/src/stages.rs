@@ -1,9 +1,9 @@
 //! The stages of `cargo xtask test` and `cargo xtask release`. A new stage is one line.
 //!
 //! ```text
-//!  build --+-- unit --- e2e --+-- e2e-2* --- cluster* --- kube-1* ... boot* --- soak** --- upgrades**
-//!  tools --+-- kubernetes* ---+-- kube-2* --- manual* --- training* --- models* --- slurm* ... wheel*
-//!          +-- add-ons* ------+
+//!  build --+-- unit --- e2e --- e2e-2* --+-- cluster* --- kube-1* ... boot* --- soak** --- upgrades**
+//!  tools --+-- kubernetes* --------------+-- kube-2* --- manual* --- training* --- models* --- slurm* ... wheel*
+//!          +-- add-ons* -----------------+
 //!          +-- check, mutants*, sim, packages**, ...
 //!
 //!  * only with `--full`, and in a release     ** only in a release
@@ -71,6 +71,8 @@ pub const FULL_ONLY: [&str; 26] = [
 ];
 /// The stages that only a release runs. They build the files to publish, and test the executable in them.
 pub const RELEASE_ONLY: [&str; 5] = ["packages", "image", "sources", "soak", "upgrades"];
+/// The stages that build or test the executable that ships. Their passes hold only for the folder that contains it.
+pub const PACKAGED: [&str; 4] = ["packages", "image", "soak", "upgrades"];
 
 /// Each stage with those that it follows, its niceness, its budget and its command.
 #[rustfmt::skip]
@@ -85,7 +87,7 @@ pub static STAGES: [Stage; 45] = [
     stage("e2e-2",      &["e2e", "kubernetes"],   0,  8, "nextest --profile e2e-2"),
     stage("cluster",    &["e2e-2"],               0,  5, "kube --no-add-ons -- nextest --profile cluster"),
     stage("kube-1",     &["cluster", "add-ons"],  0, 14, "kube -- nextest --profile kube-1"),
-    stage("kube-2",     &["e2e", "add-ons"],      0, 16, "kube -- nextest --profile kube-2"),
+    stage("kube-2",     &["e2e-2", "add-ons"],    0, 16, "kube -- nextest --profile kube-2"),
     stage("manual",     &["kube-2"],              0,  4, "kube -- nextest --profile manual"),
     stage("training",   &["manual"],              0, 60, "kube --no-add-ons --clusters 1 -- nextest --profile training"),
     stage("trainers-1", &["training"],            0, 40, "kube --no-add-ons --clusters 1 -- nextest --profile trainers-1"),
