@@ -13,7 +13,7 @@ use crate::join::join;
 use crate::state_folder::{StateFolder, write_secret};
 use crate::tls::has_pin;
 
-/// The file with the join token that was used last. Such a token opens nothing any more.
+/// The file with the join token that was used last. Such a token admits no other key.
 const USED_TOKEN: &str = "used-token";
 
 /// Whether a stored identity is usable.

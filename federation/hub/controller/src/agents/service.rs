@@ -78,7 +78,7 @@ impl AgentService {
 
     fn identity(&self, member: &MemberName, csr: &[u8], from: TimeMs) -> Result<Identity, Status> {
         let signed = self.certificates.authority().sign_member(csr, member, from, CERTIFICATE_LIFETIME);
-        let certificate = signed.map_err(bad_request)?;
+        let certificate = signed.map_err(|error| bad_request(&error))?;
         Ok(Identity {
             certificate_chain: vec![certificate.to_vec().into()],
             hub_cas: self.certificates.trusted().iter().map(|ca| ca.to_vec().into()).collect(),
@@ -93,7 +93,7 @@ impl AgentService {
         let from = status.joined_from(now());
         // Signed before the token is consumed, so that a bad request costs no token.
         let identity = self.identity(&request.name, &request.csr_der, from)?;
-        let key = key_of_request(&request.csr_der).map_err(bad_request)?;
+        let key = key_of_request(&request.csr_der).map_err(|error| bad_request(&error))?;
         let uid = join_uid(&request.token, &request.name, &key);
         let mut spec = request.cluster;
         muster_kubeapi::kinds::complete_labels(&mut spec);
@@ -125,10 +125,10 @@ impl AgentService {
         }
     }
 
-    /// Returns the certificate's time of issue if the same join has spent the token, and has not been revoked or replaced.
-    /// The agent has missed the answer then. It gets a certificate with the same key, name and times, so it gains no right.
+    /// Returns the certificate's time of issue if the same join has just spent the token, and was not revoked or replaced.
+    /// The agent has missed the answer then, and gets a certificate with the same key, name and times.
     fn earlier_join(&self, member: &MemberName, uid: Uid) -> Option<TimeMs> {
-        let from = self.hub.joins().certificate_from(uid)?;
+        let from = self.hub.joins().certificate_from(uid, now())?;
         let status = status_of(&self.hub.stale(), member);
         (status.joined_at.is_some() && status.admits_certificate(from)).then_some(from)
     }
@@ -239,7 +239,7 @@ fn check_name(name: &MemberName) -> Result<(), Status> {
     Err(Status::invalid_argument("name: must be lower case letters, digits, '-' and '.', at most 63 of them"))
 }
 
-fn bad_request(error: PkiError) -> Status {
+fn bad_request(error: &PkiError) -> Status {
     Status::invalid_argument(format!("csr_der: {error}"))
 }
 

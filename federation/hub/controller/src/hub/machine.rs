@@ -132,7 +132,7 @@ impl StateMachine for HubMachine {
         self.meters.applied(term, entry.time, &applied.events, &self.state);
         self.events.extend(applied.events);
         if let (Command::Join(join), Answer::Stored(_)) = (&entry.command, &applied.answer) {
-            self.joins.push(join);
+            self.joins.push(join.uid, join.certificate_from);
         }
         self.answers.push(index, entry.time, applied.answer.clone());
         Ok(applied.answer)
