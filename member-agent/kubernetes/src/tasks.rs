@@ -26,6 +26,7 @@ impl Inner {
                 Ok(TaskResult { node_pools, ..TaskResult::default() })
             }
             Task::CleanUp(request) => {
+                self.inventory.await_orders(&[]);
                 placeholders.follow(&NodeOrders::default()).await?;
                 let leftovers = self.clean_up(&request.namespaces).await?;
                 Ok(TaskResult { leftovers, ..TaskResult::default() })

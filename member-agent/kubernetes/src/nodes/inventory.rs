@@ -18,6 +18,7 @@ use muster_model::{
     Taint,
 };
 use muster_proto::federation::pb::NodeOrder;
+use muster_shim::clock::wall_clock;
 use muster_shim::durable::{self, Durability};
 use tokio::sync::watch;
 
@@ -54,7 +55,6 @@ pub struct ClusterNodes {
 }
 
 /// The positions and labels of the Nodes.
-#[derive(Default)]
 struct Places {
     /// Node names by position.
     names: Vec<String>,
@@ -68,7 +68,8 @@ impl Inventory {
     pub(crate) fn open(view: Arc<View>, state: &Path, namespaces: Vec<String>) -> Inventory {
         // An unreadable file is rebuilt. Claims of running pods then count against other Nodes until they end.
         let names = durable::read_json(state, FILE).ok().flatten().unwrap_or_default();
-        let places = Places { names, ..Places::default() };
+        let arrivals = Arrivals::open(state, wall_clock());
+        let places = Places { names, labels: (0, NodeLabels::default()), arrivals };
         let changes = view.capacity_changed.subscribe();
         let (places, namespaces) = (Arc::new(Mutex::new(places)), namespaces.into());
         Inventory { view, places, namespaces, state: state.to_owned(), changes }
@@ -105,7 +106,7 @@ impl Inventory {
     /// Notes the orders that an autoscaler has yet to deliver.
     pub(crate) fn await_orders(&self, orders: &[NodeOrder]) {
         let nodes = self.view.nodes();
-        if self.lock().arrivals.update(orders, &nodes) {
+        if self.lock().arrivals.update(orders, &nodes, wall_clock()) {
             self.view.capacity_changed.send_replace(());
         }
     }
@@ -268,6 +269,37 @@ mod tests {
         let places = settle(&places, &more);
         assert_eq!(places, ["b", "e", "c", "d"]);
         assert_eq!(summary(&places, &more), [(4, 1), (1, 1), (8, 2)]);
+    }
+
+    #[test]
+    fn the_nodes_of_an_open_order_stay_closed_after_a_restart() {
+        let folder = tempfile::tempdir().unwrap();
+        let restarted = |at_ms| Arrivals::open(folder.path(), muster_model::TimeMs(at_ms));
+        let both = nodes(&[("old", node(8, None)), ("new", node(8, None))]);
+        let closed = |arrivals: &Arrivals| -> Vec<String> {
+            let mut nodes = both.clone();
+            arrivals.close(&mut nodes);
+            nodes.into_iter().filter(|(_, node)| node.closed.is_some()).map(|(name, _)| name).collect()
+        };
+        let orders =
+            [NodeOrder { groups: vec!["group".into()], timeout_seconds: 60, ..NodeOrder::default() }];
+        restarted(0).update(&orders, &nodes(&[("old", node(8, None))]), muster_model::TimeMs(0));
+
+        let mut arrivals = restarted(1_000);
+        assert_eq!(closed(&arrivals), ["new"], "before the hub repeats the order");
+        assert!(!arrivals.update(&orders, &both, muster_model::TimeMs(2_000)));
+        assert_eq!(closed(&arrivals), ["new"], "after the hub has repeated it");
+        assert_eq!(closed(&restarted(60_000)), [""; 0], "after its timeout");
+
+        assert!(arrivals.update(&[], &both, muster_model::TimeMs(3_000)));
+        assert_eq!(closed(&restarted(4_000)), [""; 0], "after its end");
+    }
+
+    #[cfg(debug_assertions)]
+    #[test]
+    fn a_mutant_that_forgets_open_orders_is_caught() {
+        let test: fn() = the_nodes_of_an_open_order_stay_closed_after_a_restart;
+        muster_model::mutants::assert_each_is_caught(&[("restart_forgets_arrivals", test)]);
     }
 
     #[test]
